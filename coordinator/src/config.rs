@@ -7,7 +7,7 @@
 pub use quorate_coordinator_engine::config::{
     Config, DatabaseUrl, Http, HttpTls, Limits, Links, Origin, Proxies, Retention, Signing, Tls,
 };
-pub use quorate_proto::settings::{ConfigError, Problem};
+pub use quorate_host::settings::{ConfigError, Problem};
 
 /// The annotated file that is shipped: every option, its unit, its bounds and its default.
 pub const FULL_EXAMPLE: &str = include_str!("../coordinator.full.toml");

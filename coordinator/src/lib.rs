@@ -24,5 +24,4 @@ pub use config::{Config, ConfigError};
 pub use quorate_coordinator_engine::error::RunError;
 #[doc(inline)]
 pub use quorate_coordinator_store::{ids, state, store, transfer_machine};
-pub use quorate_coordinator_web::{address_book, statement};
 pub use server::{run, run_with_ready};

@@ -12,8 +12,9 @@ use quorate_coordinator_store::store::{
     Postgres, Sqlite, StoreError, postgres::Address, transfers::TransferStore,
 };
 use quorate_core::roster::Roster;
+use quorate_io::bounded;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{bounded, convert::reshare::roster_of};
+use quorate_proto::convert::reshare::roster_of;
 use tokio::{net::TcpListener, sync::oneshot};
 
 use self::service::Service;

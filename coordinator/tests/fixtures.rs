@@ -13,8 +13,8 @@ use quorate_policy::{
     payload::TransferIntent,
     solana::{Version, build},
 };
-use quorate_proto::channel::{config::Files, identity::Role};
 use quorate_proto::v1;
+use quorate_tls::{config::Files, identity::Role};
 
 const PAYEE: Address = Address::from_bytes([9; 32]);
 

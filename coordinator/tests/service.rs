@@ -8,7 +8,6 @@
     reason = "tests"
 )]
 
-mod address_files;
 mod approvals;
 mod books;
 mod bounds;

@@ -12,8 +12,8 @@ use axum::{body, http::Request, response::IntoResponse as _};
 use libfuzzer_sys::fuzz_target;
 use quorate_coordinator_store::store::books::{RowPosition, StatementCursor};
 use quorate_coordinator_web::fuzzing::{self as web, ListPosition, Problem, Query};
-use quorate_coordinator_web::statement::PeriodInput;
 use quorate_device::fuzzing::{self as device, Guardian, Guardians, Item, Scheme};
+use quorate_formats::statement::PeriodInput;
 use quorate_policy::records::addresses::{EntryId, EntryState};
 use quorate_policy::{
     id::ClusterId,

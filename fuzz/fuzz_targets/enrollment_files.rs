@@ -14,10 +14,12 @@ use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::{committee::committee, files, script::Script};
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::id::{ClusterId, PrincipalId};
-use quorate_proto::channel::config::Trust;
-use quorate_proto::channel::identity::{Role, Serial};
-use quorate_proto::channel::pki::{self, Issued, Validity};
-use quorate_proto::renewals::verify_certificate;
+use quorate_tls::{
+    config::Trust,
+    identity::{Role, Serial},
+    pki::{self, Issued, Validity},
+    renewals::verify_certificate,
+};
 use rustls::pki_types::UnixTime;
 use rustls::pki_types::pem::{PemObject as _, SectionKind};
 

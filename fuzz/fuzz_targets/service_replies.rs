@@ -15,9 +15,10 @@ use prost::Message as _;
 use quorate_client::{State, Status, TransferState, fuzzing::transfer_status};
 use quorate_coordinator_engine::fuzzing::read_gate_answer;
 use quorate_fuzz::files;
+use quorate_host::settings::Reader;
 use quorate_keystore::{Device, Places};
 use quorate_policy::{gate::MAX_REASON, intent::SignedIntent};
-use quorate_proto::{settings::Reader, v1};
+use quorate_proto::v1;
 use quorate_service::fuzzing::check_otlp_response;
 use serde_json::Value;
 

@@ -10,9 +10,11 @@ use std::sync::LazyLock;
 
 use cli::fuzzing::{BlockList, PayoutReader, PriceReader, address_words, to_ascii};
 use libfuzzer_sys::fuzz_target;
-use quorate_coordinator_web::address_book::entry::{EntryFields, select_list};
-use quorate_coordinator_web::address_book::import::{read_entries, write_entries};
-use quorate_coordinator_web::address_book::table::Table;
+use quorate_formats::address_book::{
+    entry::{EntryFields, select_list},
+    import::{read_entries, write_entries},
+    table::Table,
+};
 use quorate_fuzz::files;
 use quorate_policy::document::Document;
 use quorate_proto::{books::SignedAmount, v1::ListedAddress};

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::script::Script;
-use quorate_proto::channel::nested::{Failed, Fed, MAX_CHUNK, Tunnel, TunnelIdentity};
+use quorate_tls::nested::{Failed, Fed, MAX_CHUNK, Tunnel, TunnelIdentity};
 use zeroize::Zeroizing;
 
 /// Decisions per run.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_proto::bounded;
+use quorate_io::bounded;
 
 /// The maximum size of a file that is read, in bytes. A status file lists up to 65,536 groups.
 const MAX_FILE: u64 = 1 << 20;

@@ -15,14 +15,12 @@ mod prove;
 mod settings;
 
 use core::fmt;
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Instant,
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use quorate_audit::{AuditEntry, Kind, Log, Origin, Party, Ticket, Trust, Witness};
-use quorate_proto::{channel::identity::Serial, v1::Failure};
+use quorate_proto::v1::Failure;
+use quorate_tls::identity::Serial;
 use tokio::sync::Semaphore;
 
 #[cfg(not(quorate_node_only))]
@@ -238,5 +236,5 @@ fn truncate(text: impl fmt::Display) -> String {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }

@@ -13,11 +13,7 @@ mod syslog;
 pub mod webhook;
 mod worker;
 
-use std::{
-    path::Path,
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use quorate_audit::{IndexedEntry, Log, Origin};
 use tokio::task::JoinSet;
@@ -97,7 +93,7 @@ impl Sinks {
     pub fn health(&self) -> Vec<Health> {
         let size = *self.published.borrow();
         let health = |(name, progress): &(String, Arc<worker::Shared>)| {
-            let progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+            let progress = progress.lock();
             Health {
                 name: name.clone(),
                 lag: size.saturating_sub(progress.next),

@@ -3,12 +3,8 @@
 //! The state is process-wide, and nothing is sent unless `main` has created a [`Supervision`]. A
 //! program that embeds a node or a coordinator therefore keeps control of its own notifications.
 
-use std::{
-    env,
-    future::Future,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{env, future::Future, time::Duration};
 
 use rustix::time::{ClockId, clock_gettime};
 use sd_notify::NotifyState;
@@ -47,7 +43,7 @@ impl Supervision {
     #[must_use]
     pub fn begin() -> Option<Self> {
         env::var_os("NOTIFY_SOCKET")?;
-        let mut notifier = NOTIFIER.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut notifier = NOTIFIER.lock();
         *notifier = Some(tokio::spawn(extend_start()).abort_handle());
         Some(Self)
     }
@@ -55,7 +51,7 @@ impl Supervision {
 
 impl Drop for Supervision {
     fn drop(&mut self) {
-        let mut notifier = NOTIFIER.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut notifier = NOTIFIER.lock();
         if let Some(task) = notifier.take() {
             task.abort();
         }
@@ -85,7 +81,7 @@ pub fn stopping(patience: Duration) {
 }
 
 fn next_phase(states: &[NotifyState<'_>], run: impl Future<Output = ()> + Send + 'static) {
-    let mut notifier = NOTIFIER.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut notifier = NOTIFIER.lock();
     if let Some(task) = notifier.as_mut() {
         task.abort();
         notify(states);

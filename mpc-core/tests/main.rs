@@ -2,11 +2,7 @@
 //! generic arithmetic again. The package `quorate-core-tests` builds it.
 #![expect(
     clippy::arithmetic_side_effects,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::panic,
     clippy::unwrap_in_result,
-    clippy::unwrap_used,
     reason = "in a test, a panic is a failure with a line number"
 )]
 

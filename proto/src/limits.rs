@@ -45,6 +45,8 @@ pub const TUNNEL: usize = TUNNEL_DATA + 1024;
 
 /// The payload of one chunk of a nested session.
 pub const TUNNEL_DATA: usize = 256 << 10;
+#[cfg(feature = "server")]
+const _: () = assert!(TUNNEL_DATA == quorate_tls::nested::MAX_CHUNK);
 
 /// Fixed-size messages: greetings, proofs, acknowledgements, state.
 pub const SMALL: usize = 4 << 10;

@@ -1,15 +1,15 @@
-//! The node's trusted time. The rules are in [`quorate_proto::clock`]; this module adds the
+//! The node's trusted time. The rules are in [`quorate_clock`]; this module adds the
 //! operator's confirmation that the host's clock is right.
 //!
 //! A node stops trusting a clock that jumps, because a jump could shorten a delay. The operator's
 //! confirmation, a [`Settlement`], ends that fault.
 
-use quorate_core::id::NodeId;
-use quorate_node_state::codec::{Malformed, Reader, Writer};
-pub use quorate_proto::clock::{
+pub use quorate_clock::{
     Clock, ClockCheckpoint, ClockFault, ClockSample, ExpiredRange, MalformedMark, Now, SettleFault,
     Wait, Witnesses, check_namespace,
 };
+use quorate_core::id::NodeId;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 
 /// An operator's confirmation that a host's clock was right at one reading. It is valid for one
 /// node only.

@@ -9,14 +9,16 @@ pub mod backup;
 use std::path::{Path, PathBuf};
 
 use quorate_core::identity::IdentityPublic;
-use quorate_proto::settings::{Reader, check_public_file, check_readable, public_file, read_text};
-use quorate_service::secrets::{SecretOwner, check_secret};
+use quorate_host::{
+    secrets::{SecretOwner, check_secret},
+    settings::{Reader, check_public_file, check_readable, public_file, read_text},
+};
 
 use self::backup::BackupSettings;
 use crate::seal::Seals;
 
-pub use quorate_proto::clock::ClockLimits;
-pub use quorate_proto::settings::{ConfigError, Problem};
+pub use quorate_clock::ClockLimits;
+pub use quorate_host::settings::{ConfigError, Problem};
 
 /// The annotated file that is shipped: every option, its unit, its bounds and its default.
 pub const FULL_EXAMPLE: &str = include_str!("../node.full.toml");

@@ -49,6 +49,7 @@ mod log_capture;
 mod release;
 pub mod seal;
 #[cfg(test)]
+#[path = "../simulator/simulator.rs"]
 mod simulator;
 pub mod store;
 

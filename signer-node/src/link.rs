@@ -21,9 +21,6 @@ use std::sync::Arc;
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
 use quorate_policy::context::SummaryVersion;
 use quorate_policy::optional_families::OptionalFamilies;
-use quorate_proto::channel::config::{Files, read_leaf};
-use quorate_proto::channel::dial::{Target, connect};
-use quorate_proto::channel::identity::SpkiPin;
 use quorate_proto::frames::{Answer, status_digest};
 use quorate_proto::limits;
 use quorate_proto::v1::node_link_client::NodeLinkClient;
@@ -32,6 +29,11 @@ use quorate_proto::v1::{
     coordinator_frame, node_frame,
 };
 use quorate_proto::versions::{GREETING, TooFarApart, Versions};
+use quorate_tls::{
+    config::{Files, read_leaf},
+    dial::{Target, connect},
+    identity::SpkiPin,
+};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
@@ -70,7 +72,7 @@ pub enum LinkError {
 #[derive(Debug, thiserror::Error)]
 enum DisconnectReason {
     #[error(transparent)]
-    Dial(#[from] quorate_proto::channel::dial::DialError),
+    Dial(#[from] quorate_tls::dial::DialError),
     #[error("the coordinator ended the link: {}", format_status(.0))]
     Status(Box<tonic::Status>),
     #[error("{}", describe_mismatch(.0, "the coordinator"))]
@@ -188,7 +190,7 @@ fn reload_coordinators(
     last: &mut Result<String, String>,
 ) -> Option<CoordinatorEntry> {
     let read =
-        quorate_proto::settings::read_text(&config.cluster).map_err(|problem| problem.message);
+        quorate_host::settings::read_text(&config.cluster).map_err(|problem| problem.message);
     if read == *last {
         return None;
     }

@@ -39,11 +39,11 @@ mod treasury;
 mod wire;
 mod world;
 
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use quorate_testkit::size::quick_or_full;
@@ -106,7 +106,7 @@ fn first_broken(
             scope.spawn(|| {
                 while let Some(seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed) as usize) {
                     if let Some(broken) = play(*seed) {
-                        let mut first = first.lock().unwrap_or_else(PoisonError::into_inner);
+                        let mut first = first.lock();
                         if first.as_ref().is_none_or(|(first, _)| seed < first) {
                             *first = Some((*seed, broken));
                         }
@@ -116,7 +116,7 @@ fn first_broken(
             });
         }
     });
-    first.into_inner().unwrap_or_else(PoisonError::into_inner)
+    first.into_inner()
 }
 
 /// Like [`first_broken`], but also sums the counters of all schedules.
@@ -124,12 +124,12 @@ fn play_all(seeds: &[u64]) -> (Counters, Option<(u64, String)>) {
     let total = Mutex::new(Counters::default());
     let broken = first_broken(seeds, |seed| {
         let (counters, broken) = play(seed, Bug::None);
-        let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut total = total.lock();
         total.add(&counters);
         broken
     });
     let total = total.into_inner();
-    (total.unwrap_or_else(PoisonError::into_inner), broken)
+    (total, broken)
 }
 
 /// Returns the regression seeds in `found`, followed by `usual` consecutive seeds, scaled by

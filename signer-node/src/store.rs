@@ -44,8 +44,9 @@ mod wraps;
 mod writer;
 
 use core::fmt;
+use parking_lot::{Mutex, MutexGuard};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use quorate_service::metrics::Writes;
 use tokio::sync::oneshot;
@@ -202,7 +203,7 @@ impl Store {
     }
 
     fn queued(&self) -> MutexGuard<'_, Vec<writer::Job>> {
-        self.queued.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queued.lock()
     }
 
     /// Reads the body of a row of a keyed table from disk, in about ten microseconds. Changes whose

@@ -9,8 +9,6 @@ use quorate_cluster_testkit::cluster::{SERVER_NAME, cluster_file};
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::id::ClusterId;
-use quorate_proto::channel::acceptor::{self, Options};
-use quorate_proto::channel::identity::{Peer, Role};
 use quorate_proto::link::hello_digest;
 use quorate_proto::v1::node_link_server::{NodeLink, NodeLinkServer};
 use quorate_proto::v1::{
@@ -22,6 +20,10 @@ use quorate_proto::v1::{
 use quorate_proto::versions::{GREETING, Versions};
 use quorate_proto::{frames, limits};
 use quorate_testkit::files::{until_released, write_private};
+use quorate_tls::{
+    acceptor::{self, Options},
+    identity::{Peer, Role},
+};
 use signer_node::Config;
 use signer_node::config::Unlock;
 use signer_node::init::create_store;

@@ -3,12 +3,13 @@
 //! The wall clock can step, so it gives only the times that are signed, stored or compared with
 //! another host's. Pauses use [`MonotonicTime`].
 
+use parking_lot::Mutex;
 use std::{
-    sync::{LazyLock, Mutex, PoisonError},
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 
-use quorate_proto::clock::wall_ms;
+use quorate_clock::wall_ms;
 
 /// The difference between the progress of the two clocks that counts as a step of the wall clock.
 const STEP_MS: u64 = 2_000;
@@ -62,7 +63,7 @@ impl StepDetector {
 /// seen a step. A greater age of a stored time may be due to that step.
 pub(crate) fn steady_ms() -> u64 {
     static DETECTOR: Mutex<StepDetector> = Mutex::new(StepDetector::NEW);
-    let mut detector = DETECTOR.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut detector = DETECTOR.lock();
     detector.sample(now_ms(), MonotonicTime::now())
 }
 

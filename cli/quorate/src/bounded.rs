@@ -7,8 +7,8 @@ use std::{
     path::Path,
 };
 
-pub(crate) use quorate_proto::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE, TLS_FILE};
-use quorate_proto::{bounded, text};
+pub(crate) use quorate_io::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE, TLS_FILE};
+use quorate_io::{bounded, text};
 
 use crate::fail::Fail;
 

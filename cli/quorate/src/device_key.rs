@@ -9,7 +9,7 @@ use quorate_policy::{
     initiator::{InitiatorKey, SignError},
     statement::{SignedStatement, Statement},
 };
-use quorate_proto::channel::{
+use quorate_tls::{
     identity::Role,
     pki::{Authority, Issued, Validity},
 };

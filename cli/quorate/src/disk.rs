@@ -7,8 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_file_guard::disk::{folder_of, sync_folder_of};
 use quorate_node_cli::interrupt;
-use quorate_proto::{disk::folder_of, settings::sync_folder_of};
 
 use crate::fail::Fail;
 

@@ -16,7 +16,7 @@ mod root;
 use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_proto::settings::{ConfigError, Reader};
+use quorate_host::settings::{ConfigError, Reader};
 
 pub(crate) use self::{
     bundle::{Bundle, revocation_lists},

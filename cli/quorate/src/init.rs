@@ -20,7 +20,7 @@ use quorate_policy::{
     credential::CredentialKey,
     id::{ClusterId, CredentialId, PersonId},
 };
-use quorate_proto::channel::{
+use quorate_tls::{
     identity::Role,
     pki::{self, Authority, Issued, Validity},
 };

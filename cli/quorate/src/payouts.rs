@@ -11,7 +11,7 @@ mod unread;
 use std::collections::BTreeMap;
 
 use quorate_client::{Transfer, TransferStatus, input};
-use quorate_coordinator::{
+use quorate_formats::{
     address_book::{
         entry::read_recipient,
         table::{Row, Table, is_rounded_number},

@@ -3,9 +3,9 @@
 use std::{fs::File, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
 
 use ed25519_dalek::SigningKey;
+use quorate_io::{bounded::read_open, text::to_utf8};
 use quorate_node_cli::{clock::now_ms, interrupt};
 use quorate_policy::statement::{Signature, SignedStatement, Statement, StatementHeader};
-use quorate_proto::{bounded::read_open, text::to_utf8};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -49,8 +49,8 @@ pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
     let file = File::open(path).map_err(unreadable)?;
     let mode = file.metadata().map_err(unreadable)?.permissions().mode();
     // Kubernetes mounts a secret readable by the pod's group.
-    let owner = quorate_service::secrets::SecretOwner::RootOrSelf;
-    if mode & 0o077 != 0 && quorate_service::secrets::check_secret(path, owner).is_err() {
+    let owner = quorate_host::secrets::SecretOwner::RootOrSelf;
+    if mode & 0o077 != 0 && quorate_host::secrets::check_secret(path, owner).is_err() {
         return Err(Fail::invalid(format_args!(
             "{} can be read by others (mode {:03o})",
             path.display(),

@@ -11,7 +11,7 @@ mod time;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_coordinator::{
+use quorate_formats::{
     address_book::table::{Row, Table, TableError},
     statement::Valuation,
 };

@@ -89,7 +89,7 @@ impl Receipt {
         };
         let text = quorate_client::input::text(&bounded::read(path, MAX_FILE)?);
         let text =
-            text.ok_or_else(|| wrong(&format_args!("it is {}", quorate_proto::text::NOT_TEXT)))?;
+            text.ok_or_else(|| wrong(&format_args!("it is {}", quorate_io::text::NOT_TEXT)))?;
         let head: Head = serde_json::from_str(&text).map_err(|e| wrong(&e))?;
         if head.format == FORMAT {
             serde_json::from_str(&text).map_err(|e| wrong(&e))

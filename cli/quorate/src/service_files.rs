@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_proto::settings::{ConfigError, public_file, read_text};
+use quorate_host::settings::{ConfigError, public_file, read_text};
 use quorate_service::record;
 
 use crate::fail::Fail;

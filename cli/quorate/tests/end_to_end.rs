@@ -1,9 +1,6 @@
 //! End-to-end tests that run the real binary as separate processes, as an operator does.
 #![expect(
-    clippy::expect_used,
-    clippy::indexing_slicing,
     clippy::arithmetic_side_effects,
-    clippy::print_stderr,
     clippy::string_slice,
     reason = "a test should panic at the point of failure"
 )]

@@ -3,7 +3,6 @@
 mod arrows;
 mod audit_guide;
 mod decoders;
-mod end_to_end;
 mod evidence;
 mod help;
 mod messages;

@@ -16,15 +16,9 @@ use std::{
     time::Duration,
 };
 
+use quorate_io::bounded;
 use quorate_policy::{cluster::ClusterFile, context::SummaryVersion};
 use quorate_proto::{
-    bounded,
-    channel::{
-        config::Files,
-        dial::{self, DialError, Target},
-        event::HandshakeRefusal,
-        identity::SpkiPin,
-    },
     metadata::summary_version,
     v1::{
         self, TransferClosing, allowances_client::AllowancesClient, books_client::BooksClient,
@@ -34,6 +28,12 @@ use quorate_proto::{
         renewals_client::RenewalsClient, restrictions_client::RestrictionsClient,
         transfers_client::TransfersClient,
     },
+};
+use quorate_tls::{
+    config::Files,
+    dial::{self, DialError, Target},
+    event::HandshakeRefusal,
+    identity::SpkiPin,
 };
 use tonic::transport::Channel;
 

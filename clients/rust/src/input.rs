@@ -270,7 +270,7 @@ pub fn is_safe_batch(text: &str) -> bool {
 /// `None` if it is not text.
 #[must_use]
 pub fn text(file: &[u8]) -> Option<String> {
-    quorate_proto::text::decode(file)
+    quorate_io::text::decode(file)
 }
 
 #[cfg(feature = "ethereum")]

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
+use quorate_clock::wall_ms;
 use quorate_policy::{
     initiator::InitiatorKey,
     statement::{MACHINE_CREDENTIAL, SignedStatement, StatementHeader},
 };
-use quorate_proto::{clock::wall_ms, v1};
+use quorate_proto::v1;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Streaming;
 

@@ -12,14 +12,14 @@ use std::{borrow::Borrow, future::Future, sync::Arc};
 use futures_util::future::BoxFuture;
 use quorate_policy::{cluster::ClusterFile, governance::Installed};
 use quorate_proto::{
-    channel::{
-        acceptor::Monitor,
-        identity::{Peer, Role, RoleKind, SpkiPin},
-    },
     limits,
     v1::{Failure, FailureCode},
 };
 use quorate_service::record::Recorder;
+use quorate_tls::{
+    acceptor::Monitor,
+    identity::{Peer, Role, RoleKind, SpkiPin},
+};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::Extensions;

@@ -1,28 +1,26 @@
 //! The process's trusted time. No other module reads the host's clocks.
 //!
-//! The rules are the same as for nodes, see [`quorate_proto::clock`]. A host has one clock, so the
+//! The rules are the same as for nodes, see [`quorate_clock`]. A host has one clock, so the
 //! state is global to the process. While the clock is not trusted, timers follow the boot clock, no
 //! request is accepted and nothing is signed: see `check_trusted`.
 
+use parking_lot::Mutex;
 use std::{
     fs,
     io::{self, Read as _},
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use futures_util::future::BoxFuture;
-use quorate_coordinator_store::log;
-use quorate_policy::{evaluate::MAX_SKEW_MS, time::format_utc};
-use quorate_proto::{
-    clock::{
-        Clock, ClockCheckpoint, ClockFault, ClockLimits, ClockSample, RoundedDuration, Wait,
-        Witnesses, check_namespace,
-    },
-    disk::{with_suffix, write_and_rename},
-    v1::{ClockState, Failure, FailureCode},
+use quorate_clock::{
+    Clock, ClockCheckpoint, ClockFault, ClockLimits, ClockSample, RoundedDuration, Wait, Witnesses,
+    check_namespace,
 };
+use quorate_coordinator_store::log;
+use quorate_file_guard::disk::{with_suffix, write_and_rename};
+use quorate_policy::{evaluate::MAX_SKEW_MS, time::format_utc};
+use quorate_proto::v1::{ClockState, Failure, FailureCode};
 use tokio_util::sync::CancellationToken;
 
 /// Interval between writes of the clock checkpoint.
@@ -76,7 +74,7 @@ impl Guard {
 /// Calls `ask` with the guard and the current time. Fails if the clock is unreadable; [`now_ms`]
 /// then returns 0, which precedes every request.
 fn with<T>(ask: impl FnOnce(&mut Guard, u64) -> T) -> Result<T, ClockFault> {
-    let mut guard = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut guard = GUARD.lock();
     let boot = guard.as_ref().map_or_else(ClockSample::kernel_boot, |guard| guard.boot);
     let reading = ClockSample::take(boot)?;
     let guard = guard.get_or_insert_with(|| Guard::new(None, reading, 1));
@@ -97,7 +95,7 @@ pub fn begin(store: &Path, enough: u16) -> Result<(), ClockFault> {
         log::warn!(file = %path.display(), %error, "clock checkpoint unreadable; resetting it");
         None
     });
-    let mut guard = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut guard = GUARD.lock();
     *guard = Some(Guard::new(stored, reading, enough));
     Ok(())
 }
@@ -184,7 +182,7 @@ fn read(path: &Path) -> io::Result<Option<ClockCheckpoint>> {
 
 fn write(path: &Path, mark: &ClockCheckpoint) -> io::Result<()> {
     let draft = path.with_extension("part");
-    let file = quorate_keystore::create_draft(&draft)?;
+    let file = quorate_file_guard::disk::create_draft(&draft)?;
     write_and_rename(file, &mark.encode(), &draft, path)
 }
 

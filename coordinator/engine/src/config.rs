@@ -11,14 +11,14 @@ use std::{
 };
 
 use quorate_coordinator_store::store::{books::BookChoice, postgres::Address};
-use quorate_policy::time::parse_utc;
-pub use quorate_proto::settings::{ConfigError, Problem};
-use quorate_proto::{
-    channel::{config::Files, web::WebAcceptor},
-    limits::ANSWER,
+pub use quorate_host::settings::{ConfigError, Problem};
+use quorate_host::{
+    secrets::{SecretOwner, check_secret},
     settings::{Reader, check_public_file, check_readable, public_file, read_text},
 };
-use quorate_service::secrets::{SecretOwner, check_secret};
+use quorate_policy::time::parse_utc;
+use quorate_proto::limits::ANSWER;
+use quorate_tls::{config::Files, web::WebAcceptor};
 
 pub(crate) use self::books::is_book_id;
 pub use self::http::is_this_machine;
@@ -198,7 +198,7 @@ pub struct Config {
     /// Metrics export.
     pub metrics: quorate_service::metrics::Settings,
     /// The endpoint of the policy's risk gate.
-    pub(crate) gate: Option<quorate_service::outbound::Target>,
+    pub(crate) gate: Option<quorate_http::Target>,
     /// The URL templates of block explorers, by chain.
     pub(crate) explorers: BTreeMap<String, String>,
     /// The watcher and the book whose pages are stored.
@@ -385,9 +385,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let audit = quorate_service::record::Settings::read(reader, base);
     let http = http::read(reader, base);
     let metrics = quorate_service::metrics::Settings::read(reader, base);
-    let gate = reader
-        .has_table("gate")
-        .then(|| quorate_service::outbound::Target::read(reader, "gate", base));
+    let gate = reader.has_table("gate").then(|| quorate_http::Target::read(reader, "gate", base));
     let explorers = explorers::read(reader);
     let books = books::read(reader);
 

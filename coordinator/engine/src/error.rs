@@ -2,11 +2,12 @@
 
 use std::borrow::Borrow;
 
+use quorate_clock::ClockFault;
 use quorate_coordinator_store::{
     failure::from_store,
     store::{RequestId, StoreError},
 };
-use quorate_proto::{clock::ClockFault, metadata::key_holder, v1::Failure};
+use quorate_proto::{metadata::key_holder, v1::Failure};
 
 /// An error that prevents a coordinator from starting, or stops it.
 #[derive(Debug, thiserror::Error)]

@@ -1,8 +1,9 @@
 //! The in-memory registry of the cluster's keys.
 
+use parking_lot::RwLock;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, PoisonError, RwLock},
+    sync::Arc,
 };
 
 use quorate_coordinator_store::{
@@ -144,7 +145,7 @@ pub(crate) struct Keys(RwLock<BTreeMap<KeyId, Arc<Key>>>);
 impl Keys {
     /// Adds a key.
     pub(crate) fn insert(&self, key: Arc<Key>) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(key.id(), key);
+        self.0.write().insert(key.id(), key);
     }
 
     /// Applies a stored certificate. A row that the lineage refuses, for example because an
@@ -170,7 +171,7 @@ impl Keys {
 
     /// Returns the key with this id.
     pub(crate) fn get(&self, id: &KeyId) -> Option<Arc<Key>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
+        self.0.read().get(id).cloned()
     }
 
     /// Returns the public key at a path below a key.
@@ -191,6 +192,6 @@ impl Keys {
 
     /// Returns all keys.
     pub(crate) fn all(&self) -> Vec<Arc<Key>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.0.read().values().cloned().collect()
     }
 }

@@ -4,9 +4,10 @@
 //! A certificate only admits a peer to the handshake; the roster's identity key determines which
 //! node is on a link. A node is trusted only for statements about itself.
 
+use parking_lot::RwLock;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, PoisonError, RwLock},
+    sync::Arc,
 };
 
 use quorate_coordinator_store::log;
@@ -101,17 +102,17 @@ impl Links {
 
     /// The link to the node with this index, if it is connected.
     pub(crate) fn get(&self, index: u16) -> Option<Arc<Link>> {
-        self.live.read().unwrap_or_else(PoisonError::into_inner).get(&index).cloned()
+        self.live.read().get(&index).cloned()
     }
 
     /// All links, by index.
     pub(crate) fn all(&self) -> Vec<Arc<Link>> {
-        self.live.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.live.read().values().cloned().collect()
     }
 
     /// Returns the number of connected nodes.
     pub(crate) fn count(&self) -> usize {
-        self.live.read().unwrap_or_else(PoisonError::into_inner).len()
+        self.live.read().len()
     }
 
     /// Returns the cluster id, which is part of everything that nodes sign.
@@ -131,7 +132,7 @@ impl Links {
     }
 
     pub(crate) fn is_retired(&self, index: u16) -> bool {
-        self.retired.read().unwrap_or_else(PoisonError::into_inner).contains(&index)
+        self.retired.read().contains(&index)
     }
 
     /// Returns whether a node without an open link has only just lost it.
@@ -142,7 +143,7 @@ impl Links {
 
     /// Sets the retired nodes and ends their links.
     pub(crate) fn set_retired(&self, nodes: &BTreeSet<u16>) {
-        self.retired.write().unwrap_or_else(PoisonError::into_inner).clone_from(nodes);
+        self.retired.write().clone_from(nodes);
         for link in nodes.iter().filter_map(|index| self.get(*index)) {
             link.close();
         }
@@ -163,13 +164,13 @@ impl Links {
 
     /// Returns why a node's last handshake was refused, if it had no version in common.
     pub(crate) fn incompatibility(&self, index: u16) -> Option<TooFarApart> {
-        let apart = self.apart.read().unwrap_or_else(PoisonError::into_inner);
+        let apart = self.apart.read();
         apart.get(&index).copied()
     }
 
     /// Records that a node's handshake was refused for its versions, or clears that with `None`.
     fn record_incompatibility(&self, index: u16, apart: Option<TooFarApart>) {
-        let mut all = self.apart.write().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.apart.write();
         match apart {
             Some(apart) => all.insert(index, apart),
             None => all.remove(&index),
@@ -179,7 +180,7 @@ impl Links {
     /// Registers an authenticated link, and closes the node's older link, if any.
     fn register(&self, link: &Arc<Link>) {
         let old = {
-            let mut live = self.live.write().unwrap_or_else(PoisonError::into_inner);
+            let mut live = self.live.write();
             live.insert(link.index(), Arc::clone(link))
         };
         if let Some(old) = old {
@@ -190,7 +191,7 @@ impl Links {
 
     /// Removes a link, unless a newer one has replaced it.
     fn remove(&self, link: &Arc<Link>) {
-        let mut live = self.live.write().unwrap_or_else(PoisonError::into_inner);
+        let mut live = self.live.write();
         if live.get(&link.index()).is_some_and(|current| Arc::ptr_eq(current, link)) {
             live.remove(&link.index());
         }

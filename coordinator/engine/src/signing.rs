@@ -4,10 +4,11 @@
 //! The rules are those of the robust wrapper in [`quorate_core::frost::robust`]; this module adds
 //! the networking.
 
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU32, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -272,12 +273,12 @@ impl Signing {
 
     /// Records that a node was blamed, now or before a restart.
     pub(crate) fn blame(&self, index: u16) {
-        self.blamed.lock().unwrap_or_else(PoisonError::into_inner).insert(index);
+        self.blamed.lock().insert(index);
     }
 
     /// Excludes a node from signing, or includes it again.
     pub(crate) fn drain(&self, index: u16, drained: bool) {
-        let mut nodes = self.drained.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.drained.lock();
         if drained {
             nodes.insert(index);
         } else {
@@ -287,12 +288,12 @@ impl Signing {
 
     /// Returns whether operators have drained a node.
     pub(crate) fn is_drained(&self, index: u16) -> bool {
-        self.drained.lock().unwrap_or_else(PoisonError::into_inner).contains(&index)
+        self.drained.lock().contains(&index)
     }
 
     /// Records that a node lacks a certificate of a key, so that it is sent the missing ones.
     fn record_missing_certificate(&self, index: u16, key: &Key) {
-        self.behind.lock().unwrap_or_else(PoisonError::into_inner).insert((index, key.id()));
+        self.behind.lock().insert((index, key.id()));
         self.told_behind.notify_one();
     }
 
@@ -303,7 +304,7 @@ impl Signing {
 
     /// Returns and clears the nodes that reported a missing certificate, each with the key.
     pub(crate) fn take_missing_certificates(&self) -> BTreeSet<(u16, KeyId)> {
-        core::mem::take(&mut self.behind.lock().unwrap_or_else(PoisonError::into_inner))
+        core::mem::take(&mut self.behind.lock())
     }
 
     /// Restores a signer set's stored count of invalid signatures.
@@ -319,7 +320,7 @@ impl Signing {
     /// Returns the blamed nodes.
     pub(crate) fn blamed_nodes(&self) -> Vec<u16> {
         let blamed = self.blamed.lock();
-        let blamed = blamed.unwrap_or_else(PoisonError::into_inner);
+        let blamed = blamed;
         blamed.iter().copied().collect()
     }
 

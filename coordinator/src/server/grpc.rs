@@ -11,9 +11,7 @@ use quorate_coordinator_engine::{
     links::LinkService,
 };
 use quorate_proto::{
-    FILE_DESCRIPTOR_SET,
-    channel::acceptor::{self, Incoming},
-    limits,
+    FILE_DESCRIPTOR_SET, limits,
     v1::{
         address_book_server::AddressBookServer, allowances_server::AllowancesServer,
         audit_server::AuditServer, books_server::BooksServer, budgets_server::BudgetsServer,
@@ -29,6 +27,7 @@ use quorate_proto::{
         transfers_server::TransfersServer,
     },
 };
+use quorate_tls::acceptor::{self, Incoming};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;

@@ -14,11 +14,11 @@ use quorate_coordinator_engine::{
 };
 use quorate_coordinator_store::store::{Store, transfers::TransferStore};
 use quorate_coordinator_web::http;
-use quorate_proto::channel::{
+use quorate_service::{metrics::Exporter, systemd};
+use quorate_tls::{
     acceptor::{self, Monitor},
     config::{ConfigError, Files},
 };
-use quorate_service::{metrics::Exporter, systemd};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{

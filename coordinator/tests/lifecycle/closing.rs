@@ -15,13 +15,11 @@ use quorate_policy::{
     statement::{Cancel, SignedStatement, Statement, StatementHeader},
     transfers::closing::verify_closing,
 };
-use quorate_proto::{
-    channel::identity::Role,
-    v1::{
-        self, Failure, FailureCode, RequestState, TransferClosing, closings_client::ClosingsClient,
-        quorate_client::QuorateClient, transfers_client::TransfersClient,
-    },
+use quorate_proto::v1::{
+    self, Failure, FailureCode, RequestState, TransferClosing, closings_client::ClosingsClient,
+    quorate_client::QuorateClient, transfers_client::TransfersClient,
 };
+use quorate_tls::identity::Role;
 use tonic::transport::Channel;
 
 use super::world::{self, WAIT_TIMEOUT, World};

@@ -1,9 +1,9 @@
 //! A retired node that keeps running.
 
 use quorate_cluster_testkit::people::person_key;
-use quorate_proto::channel::identity::Role;
 use quorate_proto::v1::{CreateKeyRequest, RequestState};
 use quorate_proto::v1::{FormerMembers, FormerMembersQuery, members_client::MembersClient};
+use quorate_tls::identity::Role;
 
 use crate::lifecycle::world::World;
 

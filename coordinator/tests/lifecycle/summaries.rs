@@ -1,9 +1,7 @@
 //! Transaction summaries signed by real nodes.
 
-use quorate_proto::{
-    channel::identity::Role,
-    v1::{self, readings_client::ReadingsClient},
-};
+use quorate_proto::v1::{self, readings_client::ReadingsClient};
+use quorate_tls::identity::Role;
 
 use crate::lifecycle::world::World;
 

@@ -18,7 +18,6 @@ use quorate_policy::{
     statement::{Plan, pair_setups::PairSetups},
 };
 use quorate_proto::{
-    channel::{config::Files, dial, identity::Role},
     convert::reshare::{Draft, roster_of},
     keys::PublicKeyPackage,
     v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
@@ -31,6 +30,7 @@ use quorate_signer_node::{
 };
 use quorate_testkit::files::{until_released, write_private};
 use quorate_testkit::wait::Deadline;
+use quorate_tls::{config::Files, dial, identity::Role};
 use tokio::{net::TcpSocket, sync::oneshot};
 use tonic::{Status, transport::Channel};
 

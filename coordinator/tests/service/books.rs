@@ -6,7 +6,6 @@ use quorate_cluster_testkit::people::person_key;
 use quorate_policy::{chain::Address, document::PolicyHash};
 use quorate_proto::{
     books::{BooksPage, MAX_BATCH_PAGES, MAX_PAGE_BYTES, PageHash, Row, RowKind, SignedAmount},
-    channel::identity::Role,
     v1::{
         AddressBalancesQuery, Failure, FailureCode, NewestPage, PagesQuery, SignedPage,
         SignedPages, WalletTotalsQuery, books_client::BooksClient,
@@ -14,6 +13,7 @@ use quorate_proto::{
 };
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::wait::Deadline;
+use quorate_tls::identity::Role;
 use tonic::transport::Channel;
 
 use super::cluster::{Cluster, Running, start};

@@ -12,7 +12,7 @@ use super::{
     cluster::{LOOKS, start, submission},
     node::{Script, connect_all},
 };
-use quorate_proto::channel::identity::Role;
+use quorate_tls::identity::Role;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a75_a_flood_is_shed_per_certificate_and_others_are_served() {

@@ -1,10 +1,8 @@
 //! A coordinator that does not trust its host's clock.
 
+use quorate_clock::{Clock, ClockLimits, ClockSample};
 use quorate_cluster_testkit::cluster::now_ms;
-use quorate_proto::{
-    clock::{Clock, ClockLimits, ClockSample},
-    v1::{ClusterQuery, FailureCode, RequestState},
-};
+use quorate_proto::v1::{ClusterQuery, FailureCode, RequestState};
 use quorate_testkit::process::passed_in_child;
 
 use super::{

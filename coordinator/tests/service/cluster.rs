@@ -31,12 +31,10 @@ use quorate_policy::{
     records::{RecordId, certificate::Certificate},
     statement::{Cancel, Freeze, Statement},
 };
-use quorate_proto::{
-    channel::{config::Files, dial, identity::Role},
-    v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
-};
+use quorate_proto::v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient};
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::files::{until_released, write_private};
+use quorate_tls::{config::Files, dial, identity::Role};
 use tokio::{runtime::Runtime, sync::oneshot};
 use tonic::transport::Channel;
 

@@ -1,10 +1,11 @@
 //! ECDSA signatures over real links, with real shares, preprocessing and rounds. Only the nodes'
 //! behaviour is scripted.
 
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -75,7 +76,7 @@ impl Peers {
     /// Returns the ids of this node's entries for a set, creating one if the set has none.
     fn fill(&self, index: u16, set: &[u16]) -> Vec<[u8; 32]> {
         let nodes = self.signers.set(set);
-        let mut entries = self.entries.lock().expect("lock");
+        let mut entries = self.entries.lock();
         let held = |entries: &BTreeMap<(u16, [u8; 32]), PoolEntry>, by: u16| -> Vec<[u8; 32]> {
             let own =
                 entries.iter().filter(|((of, _), entry)| *of == by && *entry.signers() == nodes);
@@ -131,7 +132,7 @@ fn no(code: FailureCode, culprits: Vec<u32>) -> Answer {
 
 impl Actor {
     fn answer(&mut self, body: Call) -> Option<Answer> {
-        let script = *self.script.lock().expect("lock");
+        let script = *self.script.lock();
         Some(match body {
             Call::StatusQuery(_) => Answer::Status(v1::NodeStatus {
                 index: self.index.into(),
@@ -215,7 +216,7 @@ impl Actor {
             Call::EcdsaExplain(_) if script == Script::Lies => no(FailureCode::Stale, Vec::new()),
             Call::EcdsaExplain(call) => self.explain(&call),
             Call::Evidence(shown) => {
-                let mut all = self.shown.lock().expect("lock");
+                let mut all = self.shown.lock();
                 all.push(shown.evidence.to_vec());
                 return None;
             }
@@ -226,7 +227,7 @@ impl Actor {
     fn open(&mut self, open: &v1::EcdsaOpen) -> Answer {
         let signers = &self.peers.signers;
         let name: [u8; 32] = open.entry.as_ref().try_into().expect("32 bytes");
-        let entry = self.peers.entries.lock().expect("lock").remove(&(self.index, name));
+        let entry = self.peers.entries.lock().remove(&(self.index, name));
         let Some(entry) = entry else {
             return no(FailureCode::Replayed, Vec::new());
         };
@@ -511,7 +512,7 @@ async fn a_silent_or_refusing_signer_costs_an_entry_and_another_set_signs() {
         cluster.install_policy(&running).await;
         let peers = peers(&cluster);
         let nodes = connect(&cluster, &running, &peers, [Script::Honest; 3]).await;
-        *nodes[0].script.lock().expect("lock") = script;
+        *nodes[0].script.lock() = script;
         for number in 1..=3 {
             let status = pay(&cluster, &running, number).await;
             assert_eq!(status.state(), RequestState::Released, "{:?}", status.failure);
@@ -545,7 +546,7 @@ async fn an_accusation_separates_two_nodes_and_both_still_sign_with_others() {
     }
     wait_alarm(&cluster).await;
     for node in &nodes {
-        *node.script.lock().expect("lock") = Script::Honest;
+        *node.script.lock() = Script::Honest;
     }
     for number in 1..=6 {
         let status = pay(&cluster, &running, number).await;
@@ -565,7 +566,7 @@ async fn an_accusation_in_the_second_round_is_followed_by_another_set() {
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
     let nodes = connect(&cluster, &running, &peers, [Script::Honest; 3]).await;
-    *nodes[0].script.lock().expect("lock") = Script::Accuses(2);
+    *nodes[0].script.lock() = Script::Accuses(2);
     let mut released = 0;
     for number in 1..=3 {
         let status = pay(&cluster, &running, number).await;
@@ -613,7 +614,7 @@ async fn without_a_quorum_a_request_waits_and_is_signed_when_there_is_one() {
     let status = pay(&cluster, &running, 1).await;
     assert_eq!(status.state(), RequestState::Signing, "{:?}", status.failure);
     for node in &nodes {
-        *node.script.lock().expect("lock") = Script::Honest;
+        *node.script.lock() = Script::Honest;
     }
     let mut client = cluster.client(&running).await;
     let deadline = Deadline::start();

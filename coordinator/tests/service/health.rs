@@ -1,8 +1,8 @@
 //! The gRPC health service, and what makes a store count as unwritable.
 
 use coordinator::store::{Sqlite, Store as _};
-use quorate_proto::channel::identity::Role;
 use quorate_testkit::wait::Deadline;
+use quorate_tls::identity::Role;
 use rusqlite::Connection;
 use tonic_health::pb::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,

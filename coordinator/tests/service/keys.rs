@@ -1,21 +1,17 @@
 //! Key generation: the certificate is stored before it is distributed, and reaches every node.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{sync::Arc, time::Duration};
 
 use coordinator::store::{KeyRow, KeyStage, Store as _};
 use quorate_core::{
     id::Purpose,
     testing::{Committee, Simulator},
 };
-use quorate_proto::{
-    channel::identity::Role,
-    v1::{self, DkgProgress, FailureCode, operator_client::OperatorClient},
-};
+use quorate_proto::v1::{self, DkgProgress, FailureCode, operator_client::OperatorClient};
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
+use quorate_tls::identity::Role;
 use tonic::Streaming;
 
 use super::{
@@ -56,7 +52,7 @@ fn memories_of(nodes: u16) -> Vec<Memory> {
 }
 
 fn change(memory: &Memory, change: impl FnOnce(&mut Generation)) {
-    change(memory.lock().expect("lock").as_mut().expect("there"));
+    change(memory.lock().as_mut().expect("there"));
 }
 
 async fn connect(cluster: &Cluster, running: &Running, memories: &[Memory]) -> Vec<Node> {
@@ -181,7 +177,7 @@ async fn a_node_that_could_not_take_the_certificate_gets_it_again() {
     until_active(&cluster, &running, &[1, 2, 3]).await;
     change(&memories[2], |generation| generation.active = false);
     eventually("another delivery of the certificate", || {
-        let generation = memories[2].lock().expect("lock");
+        let generation = memories[2].lock();
         generation.as_ref().expect("there").active
     })
     .await;
@@ -196,9 +192,10 @@ async fn a_generation_that_a_crash_interrupted_is_completed_from_what_the_nodes_
     let nodes = connect(&cluster, &running, &memories).await;
     let progress = create(&cluster, &running).await;
     for _ in 0..LOOKS {
-        if memories.iter().all(|memory| {
-            memory.lock().expect("lock").as_ref().is_some_and(|all| all.request_id.is_some())
-        }) {
+        if memories
+            .iter()
+            .all(|memory| memory.lock().as_ref().is_some_and(|all| all.request_id.is_some()))
+        {
             break;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -250,8 +247,7 @@ async fn an_import_ends_without_its_dealer_and_every_member_is_told() {
     for memory in &memories {
         change(memory, |generation| (generation.gives_part, generation.part) = (false, Vec::new()));
     }
-    let is_stopped =
-        |memory: &Memory| memory.lock().expect("lock").as_ref().expect("there").stopped;
+    let is_stopped = |memory: &Memory| memory.lock().as_ref().expect("there").stopped;
     let mut nodes = connect(&cluster, &running, &memories).await;
     drop(ask(&cluster, &running, &[], Some(v1::Import::default())).await);
     eventually("the stop at every node", || memories.iter().all(is_stopped)).await;

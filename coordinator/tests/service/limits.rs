@@ -69,7 +69,7 @@ async fn pay(
 }
 
 fn total(nodes: &[Node]) -> QuotaShare {
-    let booked = nodes.iter().map(|node| node.books.lock().expect("lock").total());
+    let booked = nodes.iter().map(|node| node.books.lock().total());
     booked.fold(QuotaShare::ZERO, QuotaShare::saturating_add)
 }
 
@@ -155,7 +155,7 @@ async fn a_node_with_less_quota_than_estimated_is_left_out() {
         let policy = cluster.install_policy(&running).await;
         let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
         // Reserved through another coordinator.
-        nodes[full].books.lock().expect("lock").fill(6_000_000);
+        nodes[full].books.lock().fill(6_000_000);
         let paid = pay(&cluster, &running, &policy, &cluster.intent(1, 3_000_000 - FEE)).await;
         assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
         assert_eq!(total(&nodes), QuotaShare::of(Amount::from_u64(6_000_000 + 4_000_000), 1));
@@ -197,7 +197,7 @@ async fn a_request_over_the_limit_fails_and_names_the_amount_that_would_pass() {
     let policy = cluster.install_policy(&running).await;
     let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
     for node in &nodes {
-        node.books.lock().expect("lock").fill(6_000_000);
+        node.books.lock().fill(6_000_000);
     }
     let intent = cluster.intent(1, 3_000_000);
     let failed = pay(&cluster, &running, &policy, &intent).await;
@@ -278,7 +278,7 @@ async fn a_possibly_signed_request_stays_reserved_and_reports_until_when() {
     let mut client = cluster.client(&running).await;
     let status = get(&mut client, &failed).await;
     assert!(status.booked_until_ms > status.updated_ms);
-    assert!(!nodes[1].books.lock().expect("lock").total().is_zero());
+    assert!(!nodes[1].books.lock().total().is_zero());
     running.stop().await;
     let store = cluster.store();
     let owed = coordinator::store::Store::owed(&store, 0).await;
@@ -342,6 +342,6 @@ async fn the_signers_prove_their_shares_after_the_quota_holders_change() {
     let paid = pay(&cluster, &running, &policy, &cluster.intent(1, 1_000)).await;
 
     assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
-    let proofs = nodes.iter().map(|node| node.books.lock().expect("lock").asked);
+    let proofs = nodes.iter().map(|node| node.books.lock().asked);
     assert_eq!(Vec::from_iter(proofs), [1, 1, 0]);
 }

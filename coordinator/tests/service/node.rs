@@ -1,9 +1,10 @@
 //! A scripted node. Its cryptography is real; the test chooses its behaviour.
 
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -21,7 +22,6 @@ use quorate_core::{
 use quorate_policy::{intent::SignedIntent, payload::transaction_of};
 use quorate_proto::{
     cause::Cause,
-    channel::identity::Role,
     frames::{Answer, Call},
     link::{FirstSeenAcknowledgement, hello_digest},
     non_signing::NonSigningSubject,
@@ -34,6 +34,7 @@ use quorate_proto::{
 };
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
+use quorate_tls::identity::Role;
 use rand_core::UnwrapErr;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -265,7 +266,7 @@ impl Node {
     }
 
     pub(crate) fn play(&self, script: Script) {
-        *self.script.lock().expect("lock") = script;
+        *self.script.lock() = script;
     }
 
     pub(crate) fn times_asked(&self) -> usize {
@@ -284,7 +285,7 @@ pub(crate) async fn connect_all(
         nodes.push(Node::connect(cluster, running, index, script).await);
     }
     for (node, script) in nodes.iter().zip(scripts) {
-        let has_told = || !script.keeps() || node.books.lock().expect("lock").has_told;
+        let has_told = || !script.keeps() || node.books.lock().has_told;
         eventually("the question about bookings", has_told).await;
     }
     wait_connected(cluster, running, 3).await;
@@ -395,7 +396,7 @@ impl Actor {
     }
 
     fn script(&self) -> Script {
-        *self.script.lock().expect("lock")
+        *self.script.lock()
     }
 
     /// Waits for as long as the script delays a call.
@@ -425,7 +426,7 @@ impl Actor {
         if !self.script().keeps() {
             return refuse(FailureCode::Unavailable, Cause::Unspecified);
         }
-        let mut books = self.books.lock().expect("lock");
+        let mut books = self.books.lock();
         match books.waive(&self.identity, self.share.public(), subject) {
             Ok(commitment) => Answer::Body(node_frame::Body::NonSigning(v1::NonSigningAnswer {
                 waiver: commitment.into(),
@@ -457,7 +458,7 @@ impl Actor {
                 Some(Answer::DkgProgress(self.certify(&certificate)))
             }
             Call::StopReshare(stop) => {
-                let mut generation = self.generation.lock().expect("lock");
+                let mut generation = self.generation.lock();
                 let generation = generation.as_mut()?;
                 generation.stopped |= generation.request_id == Some(stop.key_id.to_vec());
                 Some(Answer::ReshareProgress(v1::ReshareProgress::default()))
@@ -478,7 +479,7 @@ impl Actor {
                     return Some(Answer::Failure(Failure::new(code, "scripted refusal")));
                 }
                 if script.keeps() {
-                    let mut books = self.books.lock().expect("lock");
+                    let mut books = self.books.lock();
                     match books.reserve_quota(&self.identity, self.share.public(), &announce) {
                         Ok(mut proof) => {
                             if let Some(last) = proof.last_mut() {
@@ -497,12 +498,12 @@ impl Actor {
                 Some(Answer::Failure(Failure::new(FailureCode::Unavailable, "scripted refusal")))
             }
             Call::QuotaQuery(query) => {
-                let mut books = self.books.lock().expect("lock");
+                let mut books = self.books.lock();
                 books.has_told = true;
                 Some(Answer::Reservations(books.quota_usage(&query)))
             }
             Call::Refund(call) => {
-                let mut books = self.books.lock().expect("lock");
+                let mut books = self.books.lock();
                 Some(Answer::Kept(books.refund(&call)))
             }
             Call::Prepare(_) if script == Script::Silent => None,
@@ -522,7 +523,7 @@ impl Actor {
                         Some(Answer::Failure(Failure::new(code, "scripted refusal")))
                     }
                     Script::Keeps | Script::KeepsAndForges | Script::KeepsAndHangs => {
-                        let booked = self.books.lock().expect("lock").sign(&sign);
+                        let booked = self.books.lock().sign(&sign);
                         Some(match booked {
                             Ok(()) => self.sign(&sign, false),
                             Err(failure) => Answer::Failure(failure),
@@ -546,12 +547,12 @@ impl Actor {
     }
 
     fn says_imported(&self) -> bool {
-        let generation = self.generation.lock().expect("lock");
+        let generation = self.generation.lock();
         generation.as_ref().is_some_and(|generation| generation.imported)
     }
 
     fn generate(&self, start: &v1::StartDkg) -> v1::DkgProgress {
-        let mut generation = self.generation.lock().expect("lock");
+        let mut generation = self.generation.lock();
         let generation = generation.as_mut().expect("a script for key generations");
         generation.request_id = Some(start.request_id.to_vec());
         let mut progress =
@@ -571,7 +572,7 @@ impl Actor {
     }
 
     fn certify(&self, certificate: &v1::DkgCertificate) -> v1::DkgProgress {
-        let mut generation = self.generation.lock().expect("lock");
+        let mut generation = self.generation.lock();
         let generation = generation.as_mut().expect("a script for key generations");
         assert_eq!(
             certificate.parts.len(),
@@ -594,7 +595,7 @@ impl Actor {
             request_id: vec![1; 32].into(),
             ..Default::default()
         }];
-        let generation = self.generation.lock().expect("lock");
+        let generation = self.generation.lock();
         if let Some((generation, request_id)) =
             generation.as_ref().and_then(|all| Some((all, all.request_id.clone()?)))
         {

@@ -12,14 +12,11 @@ use quorate_policy::{
         Freeze, PolicyConsent, SignedStatement, Statement, StatementHeader, Unfreeze, signed_hash,
     },
 };
-use quorate_proto::{
-    channel::identity::Role,
-    v1::{
-        self, Failure, FailureCode, operator_client::OperatorClient,
-        proposals_client::ProposalsClient,
-    },
+use quorate_proto::v1::{
+    self, Failure, FailureCode, operator_client::OperatorClient, proposals_client::ProposalsClient,
 };
 use quorate_testkit::edit::EditText as _;
+use quorate_tls::identity::Role;
 
 use super::{
     cluster::{Cluster, Running, sign, start, start_again, submission},

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use quorate_cluster_testkit::pooler::Pooler;
 use quorate_policy::approval::Decision;
-use quorate_proto::channel::identity::Role;
 use quorate_proto::v1::{self, RequestQuery, RequestState};
 use quorate_testkit::postgres::{database, query};
 use quorate_testkit::wait::{Deadline, eventually};
+use quorate_tls::identity::Role;
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use super::{

@@ -22,15 +22,12 @@ use quorate_policy::{
     records::{RecordId, addresses::AddressRecord},
     statement::{NamedUnfreeze, PolicyConsent, SignedStatement, Statement, StatementHeader},
 };
-use quorate_proto::{
-    channel::identity::Role,
-    v1::{
-        self, Failure, FailureCode, operator_client::OperatorClient,
-        proposals_client::ProposalsClient,
-    },
+use quorate_proto::v1::{
+    self, Failure, FailureCode, operator_client::OperatorClient, proposals_client::ProposalsClient,
 };
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::postgres::database;
+use quorate_tls::identity::Role;
 use tonic::transport::Channel;
 
 use super::{

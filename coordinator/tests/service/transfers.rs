@@ -21,16 +21,14 @@ use quorate_policy::{
         marker::Marker,
     },
 };
-use quorate_proto::{
-    channel::identity::Role,
-    v1::{
-        self, Failure, FailureCode, RequestState, TransferClosing, closings_client::ClosingsClient,
-        quorate_client::QuorateClient, transfers_client::TransfersClient,
-    },
+use quorate_proto::v1::{
+    self, Failure, FailureCode, RequestState, TransferClosing, closings_client::ClosingsClient,
+    quorate_client::QuorateClient, transfers_client::TransfersClient,
 };
 use quorate_testkit::postgres::database;
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
+use quorate_tls::identity::Role;
 use tonic::transport::Channel;
 
 use super::{
@@ -326,7 +324,7 @@ async fn a_transfer_is_approved_signed_and_followed_to_its_final_block() {
         signed.explorer_url,
         format!("https://explorer.test/tx/{}?net=dev", signed.transaction_hash)
     );
-    assert!(nodes.iter().any(|node| node.books.lock().expect("lock").approvals_seen == 1));
+    assert!(nodes.iter().any(|node| node.books.lock().approvals_seen == 1));
     assert_eq!(client.refusal(&second, 0).await, "limit");
     let second = client.get(&second).await;
     assert_eq!((second.state.as_str(), second.reasons[0].code.as_str()), ("waiting", "limit"));
@@ -492,7 +490,7 @@ async fn a_refused_waiver_by_the_id_of_a_retry_announces_the_transfer_again() {
 
     // The nodes have signed in a round of which the store has no attempt, as after a restore.
     for node in &nodes {
-        node.books.lock().expect("lock").signed.insert(round_id(&decode(&transfer).digest(), 1));
+        node.books.lock().signed.insert(round_id(&decode(&transfer).digest(), 1));
     }
     let before_waiver = announcements();
     assert_eq!(code(client.waive_by_id(retry_id, &transfer).await), Some(FailureCode::Conflict));
@@ -517,7 +515,7 @@ async fn nodes_that_were_upgraded_too_late_make_a_transfer_void_only_all_togethe
     assert_eq!(client.closing(&unpaid).await.waivers.len(), 3);
 
     for node in &nodes[..2] {
-        node.books.lock().expect("lock").signed.insert(paid.digest());
+        node.books.lock().signed.insert(paid.digest());
     }
     let paid = client.send(paid).await.expect("accepted");
     assert_eq!((&*paid.state, &*paid.vouched_by), ("unknown", "nodes"));

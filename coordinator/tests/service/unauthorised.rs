@@ -1,12 +1,10 @@
 //! Unauthorised callers: wrong roles, wrong ids, other clusters, and other nodes' indices.
 
 use quorate_policy::approval::Decision;
-use quorate_proto::{
-    channel::identity::Role,
-    v1::{
-        self, Failure, FailureCode, operator_client::OperatorClient, quorate_client::QuorateClient,
-    },
+use quorate_proto::v1::{
+    self, Failure, FailureCode, operator_client::OperatorClient, quorate_client::QuorateClient,
 };
+use quorate_tls::identity::Role;
 use tonic::Status;
 
 use super::{

@@ -4,7 +4,6 @@
 use coordinator::store::Store as _;
 use quorate_cluster_testkit::people::{common, signed_policy};
 use quorate_proto::{
-    channel::identity::Role,
     v1::{
         self, Failure, FailureCode, NodeFrame, RequestState, node_frame,
         operator_client::OperatorClient,
@@ -12,6 +11,7 @@ use quorate_proto::{
     versions::Versions,
 };
 use quorate_testkit::wait::Deadline;
+use quorate_tls::identity::Role;
 
 use super::{
     cluster::{Cluster, Running, start, submission},

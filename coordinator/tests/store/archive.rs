@@ -1,6 +1,7 @@
 //! Tests of archiving requests and events.
 
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 
 use coordinator::{
     state::{Event, State},
@@ -80,11 +81,11 @@ pub(super) async fn an_archived_request_still_counts(backend: &impl Backend) {
     let holder = Arc::new(Mutex::new(None));
     let sink = Arc::clone(&holder);
     let look: Judge = Arc::new(move |case: &Case<'_>| {
-        *sink.lock().expect("lock") = case.ledger.conflict(&new(0).transaction);
+        *sink.lock() = case.ledger.conflict(&new(0).transaction);
         judgement(Decision::Deny(Vec::new()))
     });
     store.weigh(id(9), look, 104).await.expect("read");
-    assert_eq!(*holder.lock().expect("lock"), Some(*id(0).as_bytes()));
+    assert_eq!(*holder.lock(), Some(*id(0).as_bytes()));
 }
 
 pub(super) async fn an_idempotency_key_is_freed_once_its_request_no_longer_counts(

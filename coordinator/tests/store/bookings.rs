@@ -3,8 +3,9 @@
 
 mod equivalence;
 
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use coordinator::state::{Event, State};
 use coordinator::store::bookings::{Booked, Division, EVERYBODY, Plan};
@@ -60,11 +61,11 @@ async fn seen(store: &Arc<dyn Store>, own: RequestId, version: Option<[u8; 32]>)
     let sink = Arc::clone(&found);
     let look: Judge = Arc::new(move |case: &Case<'_>| {
         let booked = case.books.booked(&counter(), version, NOW - 24 * HOUR);
-        *sink.lock().expect("lock") = Some(booked);
+        *sink.lock() = Some(booked);
         judgement(Decision::Deny(Vec::new()))
     });
     store.weigh(own, look, NOW).await.expect("read");
-    let booked = found.lock().expect("lock").take();
+    let booked = found.lock().take();
     booked.expect("the judge was asked")
 }
 
@@ -80,11 +81,11 @@ async fn sum(store: &Arc<dyn Store>, own: RequestId) -> (Option<u64>, u64, Optio
         let sum = case.ledger.sum(&scope(), 0).to_u64();
         let conflict = case.ledger.conflict(&new(0).transaction);
         let seen = (sum, case.ledger.count(&scope(), 0), conflict);
-        *sink.lock().expect("lock") = Some(seen);
+        *sink.lock() = Some(seen);
         judgement(Decision::Deny(Vec::new()))
     });
     store.weigh(own, look, NOW).await.expect("read");
-    let seen = found.lock().expect("lock").take();
+    let seen = found.lock().take();
     seen.expect("the judge was asked")
 }
 
@@ -290,7 +291,7 @@ async fn a_released_store_opens_with_all_that_was_spent() {
         Arc::new(move |case: &Case<'_>| {
             let booked = case.books.booked(&counter(), None, 0);
             let spent = case.books.spent(&counter(), 0);
-            seen.lock().expect("lock").push((spent, booked.complete_since));
+            seen.lock().push((spent, booked.complete_since));
             judgement(Decision::Deny(Vec::new()))
         })
     };
@@ -300,7 +301,7 @@ async fn a_released_store_opens_with_all_that_was_spent() {
     store.weigh(id(9), spent(&seen), NOW).await.expect("read");
     // The totals start with the first reservation; before that the debits count.
     let expected = [(units(40), None), (units(42), Some(NOW))];
-    assert_eq!(*seen.lock().expect("lock"), expected);
+    assert_eq!(*seen.lock(), expected);
 }
 
 proptest! {
@@ -332,11 +333,11 @@ proptest! {
             let sink = Arc::clone(&found);
             let look: Judge = Arc::new(move |case: &Case<'_>| {
                 let seen = (case.ledger.sum(&scope(), since).to_u64(), case.ledger.count(&scope(), since));
-                *sink.lock().expect("lock") = Some(seen);
+                *sink.lock() = Some(seen);
                 judgement(Decision::Deny(Vec::new()))
             });
             store.weigh(id(99), look, now).await.expect("read");
-            assert_eq!(*found.lock().expect("lock"), Some(expected));
+            assert_eq!(*found.lock(), Some(expected));
         });
     }
 }

@@ -1,7 +1,8 @@
 //! Tests of the ledger: limits, windows and concurrent reservations.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use coordinator::state::State;
 use coordinator::store::{Case, Decision, Judge, Move, Reach};
@@ -80,12 +81,12 @@ pub(super) async fn a87_a_clock_that_goes_back_frees_nothing(backend: &impl Back
     let look: Judge = Arc::new(move |case: &Case<'_>| {
         let sums =
             [0, 100_001, 500_000, 500_001].map(|since| case.ledger.sum(&scope(), since).to_u64());
-        sink.lock().expect("lock").push((sums, case.ledger.count(&scope(), 100_001)));
+        sink.lock().push((sums, case.ledger.count(&scope(), 100_001)));
         judgement(Decision::Deny(Vec::new()))
     });
     store.weigh(id(9), look, 500_000).await.expect("read");
     let sums = [Some(950), Some(950), Some(950), Some(0)];
-    assert_eq!(*seen.lock().expect("lock"), [(sums, 2)]);
+    assert_eq!(*seen.lock(), [(sums, 2)]);
 }
 
 pub(super) async fn a89_a_failed_signature_stays_spent(backend: &impl Backend) {
@@ -141,11 +142,11 @@ proptest! {
                 let look: Judge = Arc::new(move |case: &Case<'_>| {
                     let known = new(1).transaction;
                     let answers = scopes.iter().map(|scope| (case.ledger.sum(scope, since), case.ledger.count(scope, since), case.ledger.conflict(&known)));
-                    sink.lock().expect("lock").extend(answers);
+                    sink.lock().extend(answers);
                     judgement(Decision::Deny(Vec::new()))
                 });
                 store.weigh(own, look, now).await.expect("read");
-                assert_eq!(*found.lock().expect("lock"), expected);
+                assert_eq!(*found.lock(), expected);
             }
         });
     }

@@ -1,6 +1,7 @@
 //! Tests of requests: idempotency keys, conflict keys and state transitions.
 
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 
 use coordinator::state::{Event, State};
 use coordinator::store::{
@@ -126,7 +127,7 @@ pub(super) async fn a96_a_conflict_key_is_held_until_its_request_expires(backend
         let seen = Arc::clone(seen);
         Arc::new(move |case: &Case<'_>| {
             let holder = case.ledger.holder(&name, case.now_ms);
-            seen.lock().expect("lock").push(holder);
+            seen.lock().push(holder);
             judgement(match holder {
                 Some(_) => Decision::Deny(vec![reason("conflict")]),
                 None => Decision::Approve(vec![debit(1)], vec![name]),
@@ -147,11 +148,11 @@ pub(super) async fn a96_a_conflict_key_is_held_until_its_request_expires(backend
     let own = store.weigh(id(2), judge(&seen), end).await.expect("weighed");
     assert!(matches!(own.decision, Decision::Approve(..)));
     let expected = [None, Some(*id(0).as_bytes()), None, None];
-    assert_eq!(*seen.lock().expect("lock"), expected);
+    assert_eq!(*seen.lock(), expected);
     drop(store);
     let store = backend.open();
     store.weigh(id(9), judge(&seen), end).await.expect("weighed");
-    assert_eq!(seen.lock().expect("lock").pop(), Some(Some(*id(2).as_bytes())));
+    assert_eq!(seen.lock().pop(), Some(Some(*id(2).as_bytes())));
 }
 
 pub(super) async fn votes_decide_and_are_counted_once(backend: &impl Backend) {

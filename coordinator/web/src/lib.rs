@@ -6,9 +6,8 @@
 //! |---|---|
 //! | `http` | the JSON API, and the listener that it shares with the console |
 //! | `console` | the web pages on which approvers sign with passkeys |
-//! | `address_book` | address book entries from commands, forms and CSV files |
-//! | `statement` | account statements from the books, also for the CLI |
-//! | `export` | downloads, and CSV for spreadsheets |
+//! | `statement` | account statements from the coordinator's index |
+//! | `export` | downloads |
 //!
 //! # Where to find a rule
 //!
@@ -18,12 +17,9 @@
 //! | bounds on connections, calls and bodies | `http/listener.rs`, `http/guard.rs`, `http/budget.rs` |
 //! | console sessions; origin and CSRF checks | `console/sessions.rs`; `console/visit.rs` |
 //! | checks before a passkey signs | `console/assets/passkey.js`, `console/assets/transfer.js` |
-//! | reading CSV files and address book entries, also for the CLI | `address_book/` |
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
-pub mod address_book;
 mod console;
 mod export;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -31,5 +27,4 @@ mod export;
 pub mod fuzzing;
 #[doc(hidden)]
 pub mod http;
-#[doc(hidden)]
-pub mod statement;
+mod statement;

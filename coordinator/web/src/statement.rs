@@ -1,42 +1,168 @@
-//! Account statements: the rows of one wallet and asset in a period, between two balances.
-//!
-//! The HTTP API, the console and the CLI share this module, so that the same rows give the same
-//! statement everywhere. The opening balance and the rows always add up to the closing balance.
-//!
-//! | module | responsibility |
-//! |---|---|
-//! | `scope` | the wallet and asset, as users write them |
-//! | `period` | periods and their time zones |
-//! | `unit` | exact amounts in an asset's unit |
-//! | `summary` | balances, sums per kind and warnings |
-//! | `line` | rows with their running balance |
-//! | `csv` | the file for spreadsheets, and its rows alone |
-//! | `koinly` | the file for Koinly |
-//! | `moves` | rows without the moves inside a wallet |
-//! | `stored` | statements from the coordinator's index |
-//! | `tally` | statements from the rows of pages |
+//! Statements from the coordinator's index of the books.
 
-mod csv;
-mod koinly;
-mod line;
-mod moves;
-mod period;
-mod scope;
-pub(crate) mod stored;
-mod summary;
-mod tally;
-#[cfg(test)]
-mod tests;
-mod unit;
+use std::{io, sync::Arc};
 
-pub use self::{
-    csv::CsvEncoder,
-    koinly::{koinly_head, koinly_rows},
-    line::{StatementLine, Valuation},
-    moves::without_inner_moves,
-    period::{Period, PeriodInput, Zone},
-    scope::{ScopeError, StatementScope},
-    summary::{AccountStatement, Warning},
-    tally::StatementTally,
-    unit::{Unit, decimal},
+use futures_util::{
+    StreamExt as _,
+    future::{OptionFuture, join},
+    stream::{self, BoxStream},
 };
+use quorate_coordinator_engine::{
+    api::{
+        Calls,
+        books::{MAX_ROWS, RowList, StatementQuery},
+    },
+    clock,
+};
+use quorate_policy::{document::Document, governance::Installed};
+use quorate_proto::{
+    books::SignedAmount,
+    v1::{Failure, FailureCode},
+};
+
+use crate::http::Problem;
+use quorate_formats::statement::{
+    AccountStatement, CsvEncoder, ScopeError, StatementLine, StatementScope, StatementSums, lines,
+};
+
+/// Consecutive lines of a statement.
+pub(crate) struct LineList {
+    pub(crate) lines: Vec<StatementLine>,
+    /// The cursor of the following lines, in hexadecimal. It also carries the running balance.
+    pub(crate) next: Option<String>,
+}
+
+impl LineList {
+    fn new(policy: &Document, balance: SignedAmount, list: RowList) -> Self {
+        let lines = lines(
+            policy,
+            quorate_coordinator_engine::clock::now_ms(),
+            balance,
+            list.rows.into_iter().map(|it| (it.row, it.references)),
+        );
+        let balance = lines.last().map_or(balance, |line| line.balance);
+        Self { lines, next: list.next.map(|next| hex::encode(format!("{balance} {next}"))) }
+    }
+}
+
+/// A statement as a CSV file.
+pub(crate) struct CsvFile {
+    pub(crate) name: String,
+    /// The contents. After an error the transfer must be aborted, not ended.
+    pub(crate) parts: BoxStream<'static, Result<Vec<u8>, Problem>>,
+}
+
+impl From<ScopeError> for Problem {
+    fn from(error: ScopeError) -> Self {
+        Self::malformed(error.field(), error.to_string())
+    }
+}
+
+fn query(scope: &StatementScope) -> StatementQuery {
+    StatementQuery {
+        wallet: scope.wallet.clone(),
+        asset: scope.asset.to_string(),
+        from_ms: scope.period.from_ms,
+        to_ms: scope.period.until_ms,
+    }
+}
+
+/// Returns a statement and its first lines.
+pub(crate) async fn first(
+    calls: &Calls,
+    policy: &Document,
+    scope: &StatementScope,
+    limit: u32,
+) -> Result<(AccountStatement, LineList), Problem> {
+    let (statement, rows) = first_rows(calls, policy, scope, limit).await?;
+    let list = LineList::new(policy, statement.opening, rows);
+    Ok((statement, list))
+}
+
+async fn first_rows(
+    calls: &Calls,
+    policy: &Document,
+    scope: &StatementScope,
+    limit: u32,
+) -> Result<(AccountStatement, RowList), Problem> {
+    let found = calls.statement(query(scope), limit).await?;
+    let status = &found.status;
+    let sums = StatementSums {
+        chain: found.chain.as_deref(),
+        opening: found.opening,
+        kinds: found.kinds,
+        has_unexplained_address: found.has_unexplained_address,
+        chains: &status.chains,
+        stale_since_ms: status.is_silent(clock::now_ms()).then_some(status.issued_ms),
+    };
+    Ok((AccountStatement::new(policy, scope, sums)?, found.rows))
+}
+
+/// Returns the lines at a cursor, from the books as they were for the first lines.
+pub(crate) async fn following(
+    calls: &Calls,
+    policy: &Document,
+    scope: &StatementScope,
+    cursor: &str,
+    limit: u32,
+) -> Result<LineList, Problem> {
+    let text = hex::decode(cursor).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    let parts = text.as_deref().and_then(|text| text.split_once(' '));
+    let parts = parts.and_then(|(balance, next)| Some((SignedAmount::parse(balance).ok()?, next)));
+    let (balance, next) = parts.ok_or_else(|| {
+        Problem::malformed("cursor", "the cursor does not belong to a statement")
+            .hint("send `next_cursor` unchanged")
+    })?;
+    let list = calls.statement_rows(query(scope), next.to_owned(), limit).await;
+    Ok(LineList::new(policy, balance, list.map_err(Problem::about("cursor"))?))
+}
+
+/// Starts a CSV file. It reads the first lines at once, so that a refusal precedes the headers, and
+/// the others only as the file is read.
+pub(crate) async fn csv(
+    calls: Calls,
+    policy: Arc<Installed>,
+    scope: StatementScope,
+) -> Result<CsvFile, Problem> {
+    let (statement, list) = first_rows(&calls, policy.document(), &scope, MAX_ROWS).await?;
+    let name = scope.file_name(&statement.unit.name);
+    let encoder = CsvEncoder::new(statement, false);
+    let head = encoded(encoder.head());
+    let download = CsvDownload { calls, policy, scope, encoder, list: Some(list) };
+    let rest = stream::try_unfold(Some(download), CsvDownload::next_part);
+    Ok(CsvFile { name, parts: stream::iter([head]).chain(rest).boxed() })
+}
+
+struct CsvDownload {
+    calls: Calls,
+    policy: Arc<Installed>,
+    scope: StatementScope,
+    encoder: CsvEncoder,
+    /// The rows of the next part; `None` before the tail.
+    list: Option<RowList>,
+}
+
+impl CsvDownload {
+    /// Returns the next part, with the download unless that part is its last.
+    async fn next_part(download: Option<Self>) -> Result<Option<(Vec<u8>, Option<Self>)>, Problem> {
+        let Some(mut download) = download else {
+            return Ok(None);
+        };
+        let Some(mut rows) = download.list.take() else {
+            return Ok(Some((encoded(download.encoder.tail())?, None)));
+        };
+        let Self { calls, policy, scope, encoder, .. } = &mut download;
+        let read = rows.next.take().map(|it| calls.statement_rows(query(scope), it, MAX_ROWS));
+        let encode = async {
+            encoder.rows(&LineList::new(policy.document(), encoder.running_balance(), rows).lines)
+        };
+        // The store's thread reads the next rows while this one encodes.
+        let (list, part) = join(OptionFuture::from(read), encode).await;
+        download.list = list.transpose()?;
+        Ok(Some((encoded(part)?, Some(download))))
+    }
+}
+
+fn encoded(part: io::Result<Vec<u8>>) -> Result<Vec<u8>, Problem> {
+    part.map_err(|error| Failure::new(FailureCode::Internal, error.to_string()).into())
+}

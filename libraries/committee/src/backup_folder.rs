@@ -1,8 +1,8 @@
 //! Writes a host's backups to a folder, with one file for each key, sharing and recovery key.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::io::{self, Read as _};
+use std::os::unix::fs::{DirBuilderExt as _ as _};
 use std::path::{Path, PathBuf};
 
 use quorate_core::keys::KeyShare;
@@ -61,15 +61,5 @@ fn replace_file(folder: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
         Err(error) => return Err(error),
     }
 
-    let temporary = path.with_extension("partial");
-    match fs::remove_file(&temporary) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    // An existing name could be a link to this host's own store.
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(temporary, path)?;
-    File::open(folder)?.sync_all()
+    quorate_file_guard::disk::replace_through(&path.with_extension("partial"), path, bytes)
 }

@@ -1,8 +1,9 @@
 //! The library's [`Backend`], as the configuration describes it.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::io;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hashlink::LruCache;
@@ -83,7 +84,7 @@ impl ConfiguredBackend {
     }
 
     fn subjects(&self) -> MutexGuard<'_, LruCache<String, String>> {
-        self.subjects.lock().unwrap_or_else(PoisonError::into_inner)
+        self.subjects.lock()
     }
 
     /// Adds the fields that every call has.

@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hyper::Uri;
+use quorate_file_guard::disk::folder_of;
+use quorate_host::settings::{ConfigError, Reader};
+use quorate_io::{bounded, text};
 use quorate_keystore::{DEVICE_KINDS, Device, Places, UntrustedPath};
-use quorate_proto::disk::folder_of;
-use quorate_proto::settings::{ConfigError, Reader};
-use quorate_proto::{bounded, text};
 use quorate_wallet_server::ServerConfig;
 use quorate_wallet_server::review::Reviewer;
 use tracing::Level;

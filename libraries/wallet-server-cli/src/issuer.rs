@@ -7,9 +7,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_service::outbound::large::{caller_with_limit, get};
-use quorate_service::outbound::proxy::{Proxy, with_proxy};
-use quorate_service::outbound::{Target, TargetError};
+use quorate_http::{
+    Target, TargetError,
+    large::{caller_with_limit, get},
+    proxy::{Proxy, with_proxy},
+};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

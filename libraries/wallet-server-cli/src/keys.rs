@@ -13,10 +13,10 @@ use std::{fs, io};
 
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
-use quorate_keystore::{Device, Key, create_draft, write_private};
-use quorate_proto::settings::sync_folder_of;
-use quorate_proto::{bounded, disk};
-use quorate_service::secrets::{SecretOwner, check_secret};
+use quorate_file_guard::disk::{self, sync_folder_of};
+use quorate_host::secrets::{SecretOwner, check_secret};
+use quorate_io::bounded;
+use quorate_keystore::{Device, Key, write_private};
 use quorate_service::sinks::webhook;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
@@ -210,10 +210,7 @@ impl<'a> SealedKey<'a> {
 }
 
 fn replace_file(path: &Path, text: &str) -> Result<()> {
-    let draft = disk::with_suffix(path, ".part");
-    create_draft(&draft)
-        .and_then(|file| disk::write_and_rename(file, text.as_bytes(), &draft, path))
-        .and_then(|()| sync_folder_of(path))
+    disk::replace_private(path, text.as_bytes())
         .map_err(Failure::system(&format!("replace {}", path.display())))
 }
 

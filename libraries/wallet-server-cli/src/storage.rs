@@ -1,9 +1,9 @@
 //! Opens the configured databases with the keys of the key folder.
 
+use quorate_file_guard::disk::folder_of;
+use quorate_host::secrets::read_secret_line;
+use quorate_http::pem::{certificates, private_key};
 use quorate_net::postgres::{Connector, PemReader, TlsRules};
-use quorate_proto::disk::folder_of;
-use quorate_service::outbound::pem::{certificates, private_key};
-use quorate_service::secrets::read_secret_line;
 use quorate_wallet_server::{
     Database, MasterKey, ServerSecret, Storage, ThawReport, checkpoint_sqlite,
 };

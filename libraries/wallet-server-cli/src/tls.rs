@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use quorate_http::pem::{certificates, private_key};
 use quorate_net::http::reload_certificate;
-use quorate_service::outbound::pem::{certificates, private_key};
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;

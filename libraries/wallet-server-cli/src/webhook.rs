@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use quorate_service::outbound::{Answer, Caller, Target};
+use quorate_http::{Answer, Caller, Target};
 use quorate_service::sinks::webhook::{Key, signatures as webhook_signatures};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;

@@ -1,7 +1,8 @@
 //! The operator's other services on one port: a login provider, an event receiver and a hook.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -69,7 +70,7 @@ impl Services {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, ServiceState> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     pub(crate) fn claims(&self, subject: &str) -> Value {

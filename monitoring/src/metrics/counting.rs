@@ -1,11 +1,9 @@
 //! Counters and histograms for events that leave no trace in a service's state.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant},
 };
 
@@ -27,7 +25,7 @@ const WRITE_FAILURES: MetricDescriptor =
     MetricDescriptor::counter("store_write_failures", "Failed store writes");
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 /// Counters for a small set of events.
@@ -134,7 +132,7 @@ impl Writes {
     }
 
     fn failed_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.failed_at.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failed_at.lock()
     }
 
     /// Reports the write durations and the failure count.

@@ -18,7 +18,7 @@ use quorate_proto::versions::SOFTWARE;
 use tokio::{net::TcpListener, sync::Mutex, task::spawn_blocking};
 
 use super::{MetricDescriptor, Scrape, Settings, endpoint, otlp};
-use crate::outbound::{Caller, TargetError};
+use quorate_http::{Caller, TargetError};
 
 /// The time for which a scrape is cached, so that frequent requests cannot keep the service's locks
 /// busy.

@@ -3,10 +3,9 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
-use quorate_proto::{
-    bounded, disk,
-    v1::{PairState, PolicyState},
-};
+use quorate_file_guard::disk;
+use quorate_io::bounded;
+use quorate_proto::v1::{PairState, PolicyState};
 use x509_parser::{
     certificate::X509Certificate, pem::Pem, prelude::FromDer as _,
     revocation_list::CertificateRevocationList,

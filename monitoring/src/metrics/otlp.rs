@@ -19,7 +19,7 @@ use super::{
     exporter::{ServiceIdentity, Source, since_1970},
     scrape::{Kind, Labels, MetricDescriptor, PREFIX, Scrape, Value},
 };
-use crate::outbound::Caller;
+use quorate_http::Caller;
 
 /// The timeout of a push.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);

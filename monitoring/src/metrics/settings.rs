@@ -2,10 +2,10 @@
 
 use std::{net::SocketAddr, path::Path, time::Duration};
 
-use quorate_proto::settings::{Problem, Reader};
+use quorate_host::settings::{Problem, Reader};
 
 use super::{StartError, otlp};
-use crate::outbound::{Caller, Target};
+use quorate_http::{Caller, Target};
 
 const TABLE: &str = "metrics";
 

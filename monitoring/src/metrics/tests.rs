@@ -1,8 +1,9 @@
+use parking_lot::Mutex;
 use std::{
     net::SocketAddr,
     path::Path,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicUsize, Ordering},
         mpsc,
     },
@@ -17,7 +18,7 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::TokioIo;
-use quorate_proto::settings::Reader;
+use quorate_host::settings::Reader;
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -157,7 +158,7 @@ async fn a_scrape_that_hangs_holds_one_thread_however_many_ask() {
     let counted = Arc::clone(&begun);
     let hang = move |_: &mut Scrape| {
         counted.fetch_add(1, Ordering::SeqCst);
-        let _released = wait.lock().unwrap().recv();
+        let _released = wait.lock().recv();
     };
     let address = start("", hang).await;
     for _ in 0..3 * CONNECTIONS {

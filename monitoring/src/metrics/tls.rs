@@ -1,6 +1,6 @@
 //! The expiry of the files with which a service connects to the cluster.
 
-use quorate_proto::channel::config::Files;
+use quorate_tls::config::Files;
 
 use super::{Scrape, host};
 

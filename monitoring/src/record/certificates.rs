@@ -6,7 +6,7 @@
 mod listener;
 
 use quorate_audit::Kind;
-use quorate_proto::channel::{dial::DialError, event::HandshakeRefusal, identity::Leaf};
+use quorate_tls::{dial::DialError, event::HandshakeRefusal, identity::Leaf};
 
 use super::{Recorder, lock};
 

@@ -6,10 +6,11 @@
 #[cfg(not(quorate_node_only))]
 mod coordinator_seed;
 
+use parking_lot::Mutex;
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_proto::{disk::with_suffix, settings::Reader};
+use quorate_file_guard::disk::with_suffix;
+use quorate_host::settings::Reader;
 
 use crate::sinks;
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use quorate_audit::{IndexedEntry, Origin, export::Format};
-use quorate_proto::settings::sync_folder_of;
+use quorate_file_guard::disk::sync_folder_of;
 
 use super::Failure;
 

@@ -4,11 +4,11 @@
 //! chat message.
 
 use quorate_audit::{AuditEntry, IndexedEntry, Kind, Origin, export::printable};
-use quorate_proto::settings::Reader;
+use quorate_host::settings::Reader;
 use serde_json::{Map, Value, json};
 
 use super::{chat, time_of};
-use crate::outbound::Target;
+use quorate_http::Target;
 
 /// The type of a payment event.
 #[derive(Debug, PartialEq, Eq)]

@@ -14,7 +14,8 @@ use std::{
 };
 
 use quorate_audit::{Cursor, Error, Reader};
-use quorate_proto::{bounded, disk::write_and_rename};
+use quorate_file_guard::disk::write_and_rename;
+use quorate_io::bounded;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The maximum size of either file, in bytes.
@@ -135,8 +136,7 @@ fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
 fn replace(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let draft = path.with_added_extension("part");
     // The administrator also writes here, so never follow a link left by the service's user.
-    let _absent = fs::remove_file(&draft);
-    let file = fs::File::create_new(&draft)?;
+    let file = quorate_file_guard::disk::create_draft(&draft)?;
     // The service must be able to read the file, whatever the administrator's umask.
     file.set_permissions(fs::Permissions::from_mode(0o644))?;
 

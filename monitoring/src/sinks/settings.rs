@@ -10,10 +10,10 @@ use std::{
 };
 
 use quorate_audit::{AuditEntry, Kind, export::Format};
-use quorate_proto::settings::{Problem, Reader};
+use quorate_host::settings::{Problem, Reader};
 
 use super::{Outlet, payments::PaymentFormat};
-use crate::outbound::{Host, Identity, Target};
+use quorate_http::{Host, Identity, Target};
 
 /// The maximum number of sinks per service.
 const MAX_SINKS: usize = 16;

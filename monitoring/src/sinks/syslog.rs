@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_util::either::Either;
 
 use super::{Failure, Sink, time_of};
-use crate::outbound::{CallError, Dialer, Host, Identity, Stream};
+use quorate_http::{CallError, Dialer, Host, Identity, Stream};
 
 /// Priorities of the facility "log audit": eight times the facility plus the severity (RFC 5424,
 /// 6.2.1).

@@ -10,15 +10,13 @@ use std::path::{Path, PathBuf};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_audit::{IndexedEntry, Origin, export::Format};
-use quorate_proto::bounded;
+use quorate_io::bounded;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use super::{Failure, Sink, payments::PaymentFormat, time_of};
-use crate::{
-    outbound::{Caller, Target},
-    secrets::{SecretOwner, check_secret},
-};
+use quorate_host::secrets::{SecretOwner, check_secret};
+use quorate_http::{Caller, Target};
 
 const SECRET_PREFIX: &str = "whsk_";
 const GONE: u16 = 410;

@@ -4,9 +4,10 @@
 //! has accepted an entry, so a crash can repeat entries but skips none. A sink that has failed for
 //! too long pauses until an operator sends a *resume request*.
 
+use parking_lot::Mutex;
 use std::{
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -249,7 +250,7 @@ impl Worker {
             }
             self.saved = Some(self.position.clone());
         }
-        *self.shared.lock().unwrap_or_else(PoisonError::into_inner) = self.progress.clone();
+        *self.shared.lock() = self.progress.clone();
     }
 }
 

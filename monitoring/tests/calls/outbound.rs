@@ -1,7 +1,6 @@
 use std::time::Duration;
 
-use service::outbound::large::caller_with_limit;
-use service::outbound::{CallError, Caller, MAX_ANSWER, Target};
+use quorate_http::{CallError, Caller, MAX_ANSWER, Target, large::caller_with_limit};
 
 use crate::server::{Action, Server, certify, status};
 

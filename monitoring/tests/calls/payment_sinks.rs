@@ -3,7 +3,7 @@
 use std::{path::Path, process::Command};
 
 use quorate_audit::{AuditEntry, Kind};
-use quorate_proto::settings::Reader;
+use quorate_host::settings::Reader;
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 use service::sinks::{Settings, webhook::Key};

@@ -8,9 +8,9 @@ use std::{
     time::Duration,
 };
 
-use quorate_proto::settings::Reader;
+use quorate_host::settings::Reader;
+use quorate_http::{CallError, Caller, Target};
 use quorate_testkit::{files::write_private, skip};
-use service::outbound::{CallError, Caller, Target};
 
 use crate::server::{Server, certify};
 

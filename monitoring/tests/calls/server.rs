@@ -1,11 +1,7 @@
 //! A server that answers each request as its script says, and certificates for it.
 
-use std::{
-    collections::VecDeque,
-    path::Path,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 
 use quorate_testkit::files::write_private;
 use quorate_testkit::http::StubRequest;
@@ -69,15 +65,15 @@ impl Server {
     }
 
     pub(crate) fn seen(&self) -> Vec<StubRequest> {
-        self.seen.lock().unwrap().clone()
+        self.seen.lock().clone()
     }
 
     async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) -> Option<()> {
         let mut stream = BufReader::new(stream);
         loop {
             let request = StubRequest::read(&mut stream).await?;
-            self.seen.lock().unwrap().push(request);
-            let act = self.script.lock().unwrap().pop_front();
+            self.seen.lock().push(request);
+            let act = self.script.lock().pop_front();
             match act.unwrap_or_else(|| status(200, "")) {
                 Action::Send(text) => stream.write_all(text.as_bytes()).await.ok()?,
                 Action::HangUp(text) => return stream.write_all(text.as_bytes()).await.ok(),

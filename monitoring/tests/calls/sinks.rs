@@ -6,7 +6,7 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_audit::{AuditEntry, Kind, Log, LogKey, Options};
-use quorate_proto::settings::Reader;
+use quorate_host::settings::Reader;
 use quorate_testkit::files::write_private;
 use quorate_testkit::http::StubRequest;
 use quorate_testkit::skip;
@@ -272,10 +272,10 @@ async fn a_sink_gives_up_and_is_resumed_from_any_entry() {
     caught_up(&sinks).await;
     assert_eq!(numbers(&server), [0, 0, 1, 2]);
 
-    server.script.lock().unwrap().extend((0..100).map(|_| status(503, "")));
+    server.script.lock().extend((0..100).map(|_| status(503, "")));
     host.append(3..5).await;
     eventually("given up", || health(&sinks).paused).await;
-    server.script.lock().unwrap().clear();
+    server.script.lock().clear();
     host.files().resume(Some(1)).unwrap();
     caught_up(&sinks).await;
     assert!(numbers(&server).ends_with(&[3, 1, 2, 3, 4]));

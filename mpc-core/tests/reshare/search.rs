@@ -191,7 +191,6 @@ impl Search<'_> {
     }
 }
 
-#[expect(clippy::print_stdout, reason = "the docs quote these figures")]
 fn search(proofs: Proofs) {
     let mut violations = BTreeSet::new();
     let (mut scenarios, mut states) = (0, 0);

@@ -1,9 +1,12 @@
-//! Detects that an open file is no longer at its path. Any item may change in any release.
+//! Writes that survive a crash: [`disk`] replaces a file atomically, and a [`FileGuard`] detects
+//! that an open file is no longer at its path. Any item may change in any release.
 //!
 //! A write counts only if a restart will find it. Writes through an open handle still succeed after
 //! the file was removed, moved or replaced, so a service checks its guard after each sync, before
 //! it acts on the write.
 #![forbid(unsafe_code)]
+
+pub mod disk;
 
 use std::fs::{self, Metadata};
 use std::io;

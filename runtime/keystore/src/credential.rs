@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_proto::settings::Reader;
+use quorate_host::settings::Reader;
 use zeroize::Zeroizing;
 
 use crate::{

@@ -7,8 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_proto::{settings::sync_folder_of, text};
-use quorate_service::secrets::{self, SecretOwner};
+use quorate_file_guard::disk::sync_folder_of;
+use quorate_host::secrets::{self, SecretOwner};
+use quorate_io::text;
 use rustix::fs::{Mode, OFlags};
 use zeroize::Zeroizing;
 
@@ -162,18 +163,6 @@ pub fn open_or_create(path: &Path) -> io::Result<File> {
             File::options().write(true).custom_flags(NO_FOLLOW).open(path)
         }
         made => made,
-    }
-}
-
-/// Creates a temporary file with [`create_private`]. A leftover file or link of that name is
-/// removed, never written through.
-///
-/// # Errors
-/// The leftover cannot be removed, or the file cannot be created.
-pub fn create_draft(path: &Path) -> io::Result<File> {
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => create_private(path),
     }
 }
 

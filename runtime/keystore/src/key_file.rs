@@ -12,9 +12,8 @@ use chacha20poly1305::{
     aead::{Aead as _, KeyInit as _, Payload},
 };
 use ed25519_dalek::SigningKey;
-use quorate_proto::settings::Reader;
-use quorate_proto::text::to_utf8;
-use quorate_service::secrets::SecretOwner;
+use quorate_host::{secrets::SecretOwner, settings::Reader};
+use quorate_io::text::to_utf8;
 use zeroize::Zeroizing;
 
 use crate::{

@@ -41,8 +41,7 @@ mod untrusted_path;
 pub use device::{Device, Issued, Key, Places};
 pub use error::{Cause, DeviceError};
 pub use files::{
-    NO_FOLLOW, create_draft, create_private, is_same_file, open_in_place, open_or_create,
-    write_private,
+    NO_FOLLOW, create_private, is_same_file, open_in_place, open_or_create, write_private,
 };
 #[cfg(not(quorate_node_only))]
 pub use initiator::Initiator;

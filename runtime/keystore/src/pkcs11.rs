@@ -23,7 +23,7 @@ use cryptoki::{
     object::{ObjectClass, ObjectHandle},
     session::Session,
 };
-use quorate_proto::settings::{Reader, check_readable};
+use quorate_host::settings::{Reader, check_readable};
 use zeroize::Zeroizing;
 
 use crate::{

@@ -13,7 +13,7 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
-use quorate_proto::settings::Reader;
+use quorate_host::settings::Reader;
 use rustix::fs::{Access, access};
 use zeroize::Zeroizing;
 

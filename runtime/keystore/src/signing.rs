@@ -3,7 +3,7 @@
 use core::fmt;
 
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_proto::channel::config::provider;
+use quorate_tls::config::provider;
 use rustls::{
     SignatureScheme,
     pki_types::{SubjectPublicKeyInfoDer, alg_id},

@@ -3,12 +3,12 @@
 //! No call blocks on the program or on its pipes, which its children may hold open. The output is
 //! whatever has been written when the program exits.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     fs::File,
     io::{self, ErrorKind, Read as _, Write as _},
     os::{fd::OwnedFd, unix::process::CommandExt as _},
     process::{Child, Command, ExitStatus, Stdio},
-    sync::{Mutex, MutexGuard, PoisonError},
     thread,
     time::{Duration, Instant},
 };
@@ -75,7 +75,7 @@ pub fn kill_running_programs() {
 
 fn running_groups() -> MutexGuard<'static, Vec<Pid>> {
     static GROUPS: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
-    GROUPS.lock().unwrap_or_else(PoisonError::into_inner)
+    GROUPS.lock()
 }
 
 /// Sends the input, and collects stdout and stderr until the child exits.

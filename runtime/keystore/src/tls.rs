@@ -1,9 +1,10 @@
 //! A key in a device as the key of a TLS certificate.
 
+use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use rustls::{
@@ -24,8 +25,8 @@ static PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 /// process, such as a node or an approver's tool, that receives its key file from someone it trusts
 /// less than its own configuration.
 pub fn use_for_tls(path: &Path) {
-    PATHS.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_path_buf());
-    quorate_proto::channel::config::set_key_loader(|bytes| {
+    PATHS.lock().insert(path.to_path_buf());
+    quorate_tls::config::set_key_loader(|bytes| {
         let opened = KeyFile::parse(bytes).transpose()?;
         let opened = opened.and_then(|file| run_blocking(|| on_disk(&file)?.open()));
         Some(match opened {
@@ -37,7 +38,7 @@ pub fn use_for_tls(path: &Path) {
 
 /// Rereads the key file from its path to check its owner, since the channel passes only its bytes.
 fn on_disk(seen: &KeyFile) -> Result<KeyFile, DeviceError> {
-    let paths = PATHS.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let paths = PATHS.lock().clone();
     let mut failure = Cause::File.error("it was changed while it was read; try again");
     for path in paths {
         match KeyFile::read(&path) {

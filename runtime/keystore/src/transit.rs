@@ -10,8 +10,8 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_proto::settings::{Reader, check_readable};
-use quorate_service::outbound::{Answer, CallError, Caller, Target};
+use quorate_host::settings::{Reader, check_readable};
+use quorate_http::{Answer, CallError, Caller, Target};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 

@@ -3,11 +3,8 @@
 //! **No call waits for a server without a deadline.** A server that hangs still answers TCP
 //! keepalives, and its own timeouts hang with it, so only the client can end the wait.
 
-use std::{
-    error::Error as _,
-    path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{error::Error as _, path::Path, sync::Arc};
 
 use rustls::ClientConfig;
 use tokio_postgres::{
@@ -172,5 +169,5 @@ fn describe(error: &tokio_postgres::Error) -> String {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }

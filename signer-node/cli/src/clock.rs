@@ -1,6 +1,6 @@
 //! The system clock.
 
-use quorate_proto::clock::wall_ms;
+use quorate_clock::wall_ms;
 
 use crate::fail::Fail;
 

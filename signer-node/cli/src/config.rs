@@ -8,11 +8,9 @@ use std::{
     path::Path,
 };
 
+use quorate_host::settings::{ConfigError, MAX_FILE_BYTES, Problem};
+use quorate_io::text;
 use quorate_keystore::UntrustedPath;
-use quorate_proto::{
-    settings::{ConfigError, MAX_FILE_BYTES, Problem},
-    text,
-};
 
 use crate::fail::Fail;
 

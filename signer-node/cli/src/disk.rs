@@ -7,9 +7,10 @@ use std::{
     path::Path,
 };
 
+use quorate_file_guard::disk::{folder_of, sync_folder_of};
+use quorate_io::bounded;
+pub(crate) use quorate_io::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE};
 use quorate_policy::cluster::ClusterFile;
-pub(crate) use quorate_proto::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE};
-use quorate_proto::{bounded, disk::folder_of, settings::sync_folder_of};
 
 use crate::{fail::Fail, interrupt};
 

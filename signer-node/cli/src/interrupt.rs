@@ -5,9 +5,10 @@
 //! process. After a signal no key is opened and no file is written, except to finish a step that
 //! holds a [`Deferral`].
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError, mpsc},
+    sync::mpsc,
     thread,
     time::Duration,
 };
@@ -49,7 +50,7 @@ fn state() -> MutexGuard<'static, State> {
         is_finishing: false,
         unfinished: Vec::new(),
     });
-    STATE.lock().unwrap_or_else(PoisonError::into_inner)
+    STATE.lock()
 }
 
 fn stopped_by(signal: &str) -> Fail {

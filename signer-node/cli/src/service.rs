@@ -2,7 +2,7 @@
 
 use std::{io, time::Duration};
 
-use quorate_proto::clock::ClockFault;
+use quorate_clock::ClockFault;
 use quorate_service::{record, systemd};
 use serde_json::json;
 use tracing_subscriber::{

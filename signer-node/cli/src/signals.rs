@@ -9,7 +9,7 @@ use std::{
     path::Path,
 };
 
-use quorate_proto::bounded;
+use quorate_io::bounded;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::fail::Fail;

@@ -1,10 +1,10 @@
 //! Prompts on the user's terminal, even if standard error is redirected.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     fs::File,
     io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _},
     os::fd::AsFd as _,
-    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use crate::fail::{Exit, Fail};
@@ -26,7 +26,7 @@ fn is_redirected() -> bool {
 /// has one terminal.
 fn unseen() -> MutexGuard<'static, String> {
     static UNSEEN: Mutex<String> = Mutex::new(String::new());
-    UNSEEN.lock().unwrap_or_else(PoisonError::into_inner)
+    UNSEEN.lock()
 }
 
 /// Saves a line to repeat above the next prompt, if standard error is redirected.

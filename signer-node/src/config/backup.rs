@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use quorate_core::group::{Point, Ristretto255};
-use quorate_proto::settings::Reader;
+use quorate_host::settings::Reader;
 
 const MAX_RECIPIENTS: usize = 16;
 

@@ -4,8 +4,9 @@
 //! its identity key signs. Nonces that sign twice can reveal the share, so each is handed out once.
 //! A *nonce reset* drops all nonces when the node may be a clone resumed from a VM snapshot.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use quorate_core::envelope::sign_drafts;
 use quorate_core::frost::{Commitment, Nonces, Pool, wire};
@@ -127,13 +128,13 @@ impl ActiveShare {
     /// Returns the commitment of an envelope that is byte for byte one that this node issued, the
     /// first time it is presented. It needs no verification.
     pub(crate) fn own_commitment(&self, envelope: &[u8]) -> Option<Commitment> {
-        let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut batches = self.batches.lock();
         batches.iter_mut().find_map(|batch| batch.sealed.remove(envelope))
     }
 
     /// Drops all nonces.
     pub(crate) fn forget_nonces(&self) {
-        let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut batches = self.batches.lock();
         batches.clear();
     }
 
@@ -153,7 +154,7 @@ impl ActiveShare {
 
     /// Locks the batches and drops the expired ones.
     fn live(&self, boot_ms: u64) -> MutexGuard<'_, VecDeque<Batch>> {
-        let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut batches = self.batches.lock();
         batches.retain(|batch| boot_ms.saturating_sub(batch.began_ms) < MAX_AGE_MS);
         batches
     }

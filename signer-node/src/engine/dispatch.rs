@@ -368,7 +368,7 @@ impl Components {
             if !self.peers.is_incompatible(&from) && !self.revert.awaits_restart() {
                 self.dispatch_peer_message(from, &message);
             }
-            quorate_proto::channel::nested::discard(message);
+            quorate_tls::nested::discard(message);
         }
     }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorate_core::evidence::{self, Evidence};
-use quorate_proto::evidence_files::{EvidenceFiles, Kept};
+use quorate_host::evidence_files::{EvidenceFiles, Kept};
 use quorate_proto::limits;
 use quorate_proto::v1::{self, node_frame};
 

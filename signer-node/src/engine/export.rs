@@ -13,6 +13,7 @@ use std::sync::Arc;
 use quorate_core::export;
 use quorate_core::id::{KeyId, RequestId};
 use quorate_core::identity::IdentityPublic;
+use quorate_host::settings::read_text;
 use quorate_node_state::keyring::known_key::{DisableReason, sharing_of};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::keyring::retirement::read_key_action;
@@ -21,7 +22,6 @@ use quorate_policy::governance::KeyOperation;
 use quorate_policy::governance::{self};
 use quorate_policy::statement::{KeyExport, SignedStatement};
 use quorate_proto::convert::reshare::check_key;
-use quorate_proto::settings::read_text;
 use quorate_proto::v1::{Export, Exported, Failure, FailureCode};
 use rand_core::UnwrapErr;
 

@@ -9,8 +9,8 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use quorate_proto::disk::{folder_of, with_suffix};
-use quorate_service::secrets::check_own_secret;
+use quorate_file_guard::disk::{folder_of, with_suffix};
+use quorate_host::secrets::check_own_secret;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, fstat, mkdirat, openat, renameat, statat, unlinkat};
 use rustix::io::Errno;
 
@@ -165,7 +165,8 @@ pub(crate) fn write_answer(path: &Path, lines: &[String]) {
     let draft = path.with_extension("part");
     let answer = path.with_extension(ANSWER);
     let write = || {
-        quorate_keystore::create_draft(&draft)?.write_all((lines.join("\n") + "\n").as_bytes())?;
+        quorate_file_guard::disk::create_draft(&draft)?
+            .write_all((lines.join("\n") + "\n").as_bytes())?;
         fs::rename(&draft, &answer)
     };
     // Removed first, so that a failure to answer does not process the file again at every tick.

@@ -4,10 +4,11 @@
 pub(crate) mod backups;
 pub(crate) mod calls;
 
+use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_node_state::keyring::known_key::position_of;
 use quorate_node_state::time::{NowExt as _, WallTime, WitnessedTime};
@@ -293,7 +294,7 @@ impl MetricsReporter {
     /// state lock.
     fn active_limits(&self) -> Option<Arc<BTreeMap<LimitCounter, Amount>>> {
         let cache = self.cached_limits.lock();
-        let mut cache = cache.unwrap_or_else(PoisonError::into_inner);
+        let mut cache = cache;
         let (name, document) = {
             let mut state = self.state.lock();
             let now = state.now().ok()?;

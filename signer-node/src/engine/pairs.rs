@@ -19,8 +19,9 @@ pub(crate) mod load;
 pub(crate) mod record;
 pub(crate) mod table;
 
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
 use quorate_core::dkg::PairStatus;
 use quorate_core::id::{NodeId, PairId};
@@ -119,11 +120,11 @@ impl Pairs {
 
     /// Locks the pairs for reading. Hold the guard while sending anything that depends on them.
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, PairTable> {
-        self.table.read().unwrap_or_else(PoisonError::into_inner)
+        self.table.read()
     }
 
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, PairTable> {
-        self.table.write().unwrap_or_else(PoisonError::into_inner)
+        self.table.write()
     }
 
     /// Returns the pair statuses that a key generation with pair setups starts from.

@@ -10,13 +10,13 @@
 mod tunnels;
 pub(crate) mod versions;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate_core::id::NodeId;
-use quorate_proto::channel::nested::TunnelIdentity;
 use quorate_proto::v1::{NodeFrame, Tunnel, node_frame};
 use quorate_proto::versions::Versions;
+use quorate_tls::nested::TunnelIdentity;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use zeroize::Zeroizing;
@@ -233,12 +233,12 @@ impl Peers {
     }
 
     fn tunnels(&self) -> MutexGuard<'_, Tunnels> {
-        self.tunnels.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tunnels.lock()
     }
 
     fn outboxes(&self) -> MutexGuard<'_, Outboxes> {
         let outboxes = self.outboxes.lock();
-        outboxes.unwrap_or_else(PoisonError::into_inner)
+        outboxes
     }
 }
 

@@ -10,7 +10,8 @@ pub(crate) mod signers;
 pub(crate) mod table;
 pub(crate) mod wire;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 
 use quorate_proto::v1::{PoolState, node_frame};
 
@@ -42,7 +43,7 @@ impl Pools {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, PoolTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 
     /// Resolves when an entry was made or taken, so that another run may be due.

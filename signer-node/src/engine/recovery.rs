@@ -12,9 +12,10 @@ mod scan;
 mod waits;
 pub(crate) mod wire;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use quorate_core::id::NodeId;
 use quorate_node_state::refusal::NodeRefusal;
@@ -86,7 +87,7 @@ impl Recovery {
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock()
     }
 
     fn awaits_governance(&self) -> bool {

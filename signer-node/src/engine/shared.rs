@@ -8,8 +8,9 @@ mod authorize;
 mod clock;
 
 use core::ops::{Deref, DerefMut};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use quorate_core::id::KeyId;
 use quorate_node_state::State;
@@ -39,7 +40,7 @@ impl SharedState {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, LockedState> {
-        self.locked.lock().unwrap_or_else(PoisonError::into_inner)
+        self.locked.lock()
     }
 
     pub(crate) const fn store(&self) -> &Store {

@@ -13,8 +13,8 @@ use quorate_node_state::load::{CatchUpRows, load_state, resume_catch_up, resume_
 use quorate_node_state::rows::RowError;
 use quorate_node_state::time::{WallTime, WitnessedTime};
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::channel::nested::TunnelIdentity;
 use quorate_service::record::Recorder;
+use quorate_tls::nested::TunnelIdentity;
 
 use crate::clock::{Clock, ClockCheckpoint, ClockFault};
 use crate::config::Config;
@@ -186,7 +186,7 @@ fn write_first(
 pub(crate) fn read_cluster(path: &Path) -> Result<(ClusterFile, Roster), OpenError> {
     let refuse = |reason: String| OpenError::Cluster { path: path.display().to_string(), reason };
     let text =
-        quorate_proto::settings::read_text(path).map_err(|problem| refuse(problem.message))?;
+        quorate_host::settings::read_text(path).map_err(|problem| refuse(problem.message))?;
     let cluster = ClusterFile::parse(text.as_bytes()).map_err(|error| refuse(error.to_string()))?;
 
     let members = cluster.nodes.iter().map(|entry| {

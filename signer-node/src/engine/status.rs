@@ -174,7 +174,7 @@ impl StatusReporter {
     fn certificate_days(&self) -> i64 {
         let local = &self.local;
         let path = &self.certificate;
-        let leaf = quorate_proto::channel::config::read_leaf(path, &local.cluster.cluster_id).ok();
+        let leaf = quorate_tls::config::read_leaf(path, &local.cluster.cluster_id).ok();
         let sample = self.time.read().ok();
         let (Some(leaf), Some(sample)) = (leaf, sample) else {
             return 0;

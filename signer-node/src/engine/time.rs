@@ -3,7 +3,8 @@
 //! A host's wall clock can be set, so the node compares it with the monotonic *boot clock* and with
 //! the wall times of its peers, the *witnesses*.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 
 use quorate_core::id::NodeId;
 use quorate_node_state::refusal::NodeRefusal;
@@ -60,6 +61,6 @@ impl HostTime {
 
     fn witnesses(&self) -> MutexGuard<'_, Witnesses> {
         let witnesses = self.witnesses.lock();
-        witnesses.unwrap_or_else(PoisonError::into_inner)
+        witnesses
     }
 }

@@ -1,9 +1,10 @@
 //! Builds the components, each from the ones below it.
 
+use parking_lot::RwLock;
 use std::path::PathBuf;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 
-use quorate_proto::evidence_files::EvidenceFiles;
+use quorate_host::evidence_files::EvidenceFiles;
 
 use crate::config::Config;
 use crate::engine::announcements::Announcements;

@@ -109,12 +109,11 @@ impl Changed {
         kind: &'static str,
         opened_by: String,
     ) -> Self {
-        let entry =
-            AuditEntry::new(Kind::SEAL, quorate_proto::clock::wall_ms().unwrap_or_default())
-                .with("event", event)
-                .with("seal", name)
-                .with("seal_kind", kind)
-                .with("opened_by", opened_by.as_str());
+        let entry = AuditEntry::new(Kind::SEAL, quorate_clock::wall_ms().unwrap_or_default())
+            .with("event", event)
+            .with("seal", name)
+            .with("seal_kind", kind)
+            .with("opened_by", opened_by.as_str());
         let queued = leave_entry(&config.store, &entry);
 
         Self {

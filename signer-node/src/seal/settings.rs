@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_host::settings::Reader;
 use quorate_keystore::{DEVICE_KINDS, Device, Places};
-use quorate_proto::settings::Reader;
 
 use super::{SealError, Secret};
 use crate::config::{Config, Unlock};

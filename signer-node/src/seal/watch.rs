@@ -3,8 +3,9 @@
 //! The node needs no device after startup. They are probed anyway, so that a loss is detected
 //! before the next start, and so that an operator can stop a node by withdrawing its devices.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_audit::{AuditEntry, Kind};
@@ -113,7 +114,7 @@ impl Watch {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Health>> {
-        self.health.lock().unwrap_or_else(PoisonError::into_inner)
+        self.health.lock()
     }
 
     /// Returns the health of every configured seal, without accessing disk or devices.
@@ -144,7 +145,7 @@ impl Watch {
 
         health.is_up = Some(result.is_ok());
         match cause {
-            None => health.answered_ms = quorate_proto::clock::wall_ms().ok(),
+            None => health.answered_ms = quorate_clock::wall_ms().ok(),
             Some(cause) => {
                 let count = health.failures.entry(cause).or_default();
                 *count = count.saturating_add(1);

@@ -8,9 +8,9 @@ use argon2::{Algorithm, Argon2, Params, Version};
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hkdf::Hkdf;
+use quorate_host::secrets::{SecretOwner, check_secret};
+use quorate_io::{bounded, text};
 use quorate_node_state::codec::{Malformed, Reader, Writer};
-use quorate_proto::{bounded, text};
-use quorate_service::secrets::{SecretOwner, check_secret};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
@@ -227,7 +227,7 @@ pub(super) fn is_passphrase(bytes: &[u8]) -> Result<bool, Malformed> {
 fn matching_wrapping(secret: &Secret, wrapped: &Wrapped<'_>) -> Result<WrappingKey, SealError> {
     let mut others = Vec::new();
     if let Secret::Passphrase(file) = secret {
-        let forms = text::passphrase_forms(file).into_iter();
+        let forms = quorate_host::passphrase::passphrase_forms(file).into_iter();
         others.extend(forms.filter(|form| form != file).map(Secret::Passphrase));
     }
 

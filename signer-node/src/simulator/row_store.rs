@@ -1,7 +1,7 @@
 //! An in-memory stand-in for the node's store. Every commit is atomic and durable at once.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
 
 use quorate_node_state::rows::{Lookup, RowError};
 
@@ -122,7 +122,7 @@ impl RowStore {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Rows> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 }
 

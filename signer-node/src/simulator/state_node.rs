@@ -1,7 +1,9 @@
 //! The node's real decision state and clock, on an in-memory store and without a runtime.
 
-use std::sync::{Arc, LazyLock, Mutex};
+use parking_lot::Mutex;
+use std::sync::{Arc, LazyLock};
 
+use quorate_clock::ClockLimits;
 use quorate_core::id::{KeyId, NodeId, PartyIndex};
 use quorate_core::identity::{ExchangeKey, IdentityKey};
 use quorate_core::keys::KeyShare;
@@ -25,7 +27,6 @@ use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::records::{GovernanceRecord, Origin, RecordId, Role};
-use quorate_proto::clock::ClockLimits;
 use quorate_proto::link::NonSigningCommitment;
 use quorate_proto::non_signing::NonSigningSubject;
 use quorate_proto::v1;
@@ -140,7 +141,7 @@ impl StateNode {
             load_state(&local.public, &contents, keyring, disk, created).expect("the state loads");
         let reading = Arc::new(Mutex::new(reading));
         let source = Arc::clone(&reading);
-        let time = HostTime::new(Arc::new(move || Ok(*source.lock().unwrap())), local);
+        let time = HostTime::new(Arc::new(move || Ok(*source.lock())), local);
         let node = Self { local: Arc::clone(local), state, store, clock, time, reading };
         if !first_rows.is_empty() {
             node.commit(first_rows);
@@ -166,7 +167,7 @@ impl StateNode {
 
     /// Returns the time at this reading of the host's clocks, if the node trusts it.
     pub(crate) fn now(&mut self, reading: ClockSample) -> Result<Now, ClockFault> {
-        *self.reading.lock().unwrap() = reading;
+        *self.reading.lock() = reading;
         self.time.validate(&mut self.clock, reading)
     }
 
@@ -177,7 +178,7 @@ impl StateNode {
 
     /// Records the wall time that a peer reports.
     pub(crate) fn observe_peer_time(&self, peer: NodeId, peer_ms: u64, reading: ClockSample) {
-        *self.reading.lock().unwrap() = reading;
+        *self.reading.lock() = reading;
         self.time.observe_peer_time(peer, WallTime::from_ms(peer_ms));
     }
 

@@ -15,7 +15,7 @@ mod search;
 mod setting;
 mod world;
 
-use std::sync::Mutex;
+use parking_lot::Mutex;
 
 use rule::Rule;
 use world::World;
@@ -36,7 +36,7 @@ fn no_transfer_is_paid_twice() {
     let detecting = Rule::DETECTED_BY.map(|(_, seed)| seed);
     every_run("transfers::no_transfer_is", ("", RUNS), &detecting, |seed| {
         let (counters, report) = World::play(seed, None);
-        total.lock().unwrap().add(&counters);
+        total.lock().add(&counters);
         report
     });
     let total = total.into_inner().unwrap();

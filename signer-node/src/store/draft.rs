@@ -4,8 +4,8 @@
 //! their rows. A keyed table's rows are hashed into *buckets*, each with a *tag* (a MAC) over its
 //! rows. A `BucketId` names a table and a bucket.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 use rusqlite::Connection;
 

@@ -5,8 +5,8 @@
 //! record. A change recomputes one bucket and one group, whatever the table's size. Without the
 //! data key, nobody can choose keys that fill one bucket.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate_node_state::codec::Writer;
 use rusqlite::Connection;
@@ -218,7 +218,7 @@ pub(super) struct Tags {
 
 /// Locks the tags. Hold the lock only briefly, and never across an fsync.
 pub(super) fn lock(tags: &Mutex<Tags>) -> MutexGuard<'_, Tags> {
-    tags.lock().unwrap_or_else(PoisonError::into_inner)
+    tags.lock()
 }
 
 impl Tags {

@@ -8,7 +8,7 @@ use std::fs::{File, OpenOptions};
 use std::io::ErrorKind;
 use std::path::Path;
 
-use quorate_proto::settings::sync_folder_of;
+use quorate_file_guard::disk::sync_folder_of;
 use rustix::fs::FlockOperation;
 
 use super::StoreError;
@@ -29,7 +29,7 @@ impl Lock {
         // Take this lock first: then no other user has the database open, so it is safe to open and
         // close it here.
         let lock_file = lock(path)?;
-        quorate_service::secrets::check_own_secret(path).map_err(missing)?;
+        quorate_host::secrets::check_own_secret(path).map_err(missing)?;
 
         let database = OpenOptions::new().read(true).write(true).open(path);
         let database = database.map_err(|error| missing(error.to_string()))?;

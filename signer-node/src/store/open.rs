@@ -3,8 +3,9 @@
 //! The *data key* encrypts the store's secrets and authenticates its rows. The store holds one
 //! encrypted copy of that key, a *wrap*, for each seal. A [`Vault`] holds the unwrapped key.
 
+use parking_lot::Mutex;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use rusqlite::{Connection, OpenFlags, OptionalExtension as _, config::DbConfig};
 
@@ -230,7 +231,7 @@ fn unlock_with_secret(wraps: &Wraps, secret: &Secret, owner: Owner) -> Result<Va
 
 /// Connects to a store without its process lock.
 pub(super) fn connect_without_lock(path: &Path) -> Result<Connection, StoreError> {
-    quorate_service::secrets::check_own_secret(path)
+    quorate_host::secrets::check_own_secret(path)
         .map_err(|reason| StoreError::Missing { path: path.to_path_buf(), reason })?;
     connect(path)
 }

@@ -3,8 +3,9 @@
 //! A keyed table spreads its rows over buckets. Every read fetches a whole bucket and compares its
 //! tag (a MAC) with the one in memory, so it detects a changed or missing row.
 
+use parking_lot::Mutex;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use rusqlite::Connection;
 
@@ -82,7 +83,7 @@ impl Reader {
         drop(self.lock().take());
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Connection>> {
-        self.connection.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Option<Connection>> {
+        self.connection.lock()
     }
 }

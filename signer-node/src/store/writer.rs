@@ -1,8 +1,9 @@
 //! The writer thread. It commits many changes with one transaction and one fsync, then replies.
 
+use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use quorate_file_guard::{LostFile, SqliteGuard};

@@ -23,6 +23,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use prost::bytes::Bytes;
+use quorate_clock::Now;
 use quorate_core::id::{NodeId, Purpose};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::chain::{Chain, implementation};
@@ -35,7 +36,6 @@ use quorate_policy::ledger::EarlierRequest;
 use quorate_policy::payload::PayloadKind;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::cause::Cause;
-use quorate_proto::clock::Now;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::non_signing::max_evidence;
 use quorate_proto::v1::{self, FailureCode};

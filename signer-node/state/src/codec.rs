@@ -3,7 +3,7 @@
 //!
 //! Decoding never panics and rejects trailing bytes, so every value has exactly one encoding.
 
-use quorate_proto::clock::MalformedMark;
+use quorate_clock::MalformedMark;
 use zeroize::Zeroizing;
 
 /// The bytes are not a valid encoding of the expected type.

@@ -19,6 +19,7 @@ pub mod voting;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use quorate_clock::Now;
 use quorate_core::id::KeyId;
 use quorate_policy::deposit::resolve_sender;
 use quorate_policy::document::{Document, Wallet};
@@ -29,7 +30,6 @@ use quorate_policy::records::{
     GovernanceRecord, RecordError, RecordId, RecordSet, RestrictionError,
 };
 use quorate_policy::transfers::initiator::authenticate;
-use quorate_proto::clock::Now;
 use quorate_proto::v1::{self, FailureCode, FreezeState, PolicyState};
 
 use self::catch_up::{CatchingUp, provisional_row};

@@ -15,13 +15,13 @@ pub mod proofs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quorate_clock::Now;
 use quorate_policy::ledger::window_start;
 use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
 use quorate_policy::quota_holders::QuotaHolderHistory;
 use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::reservations::Totals;
 use quorate_policy::time::Period;
-use quorate_proto::clock::Now;
 use quorate_proto::convert::array;
 use quorate_proto::link::MAX_PARTS;
 use quorate_proto::v1::{self, CounterReservations, QuotaQuery, Reservations, ReservedAt};

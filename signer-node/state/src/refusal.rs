@@ -4,8 +4,8 @@
 //! its message, which says what failed, and its hint, which says what to do. A refusal never
 //! contains a secret.
 
+use quorate_clock::{ClockFault, SettleFault};
 use quorate_proto::cause::Cause;
-use quorate_proto::clock::{ClockFault, SettleFault};
 use quorate_proto::frames::Answer;
 use quorate_proto::v1::{Failure, FailureCode, Sharing};
 use quorate_proto::versions::Versions;

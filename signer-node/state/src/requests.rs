@@ -21,12 +21,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::bytes::Bytes;
+use quorate_clock::Now;
 use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::PayloadKind;
 use quorate_proto::cause::Cause;
-use quorate_proto::clock::Now;
 use quorate_proto::link::FirstSeenAcknowledgement;
 use quorate_proto::v1::FailureCode;
 

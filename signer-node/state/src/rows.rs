@@ -10,7 +10,7 @@ mod table;
 
 use core::fmt;
 
-use quorate_proto::clock::ClockCheckpoint;
+use quorate_clock::ClockCheckpoint;
 
 use crate::codec::Malformed;
 

@@ -9,10 +9,10 @@
 
 use std::sync::Arc;
 
+use quorate_clock::Now;
 use quorate_core::id::NodeId;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::transaction::Memory;
-use quorate_proto::clock::Now;
 use quorate_proto::v1::{CopyCursor, CopyPage, HistoryQuery, SigningCapacity, TransferHistory};
 
 use crate::effects::{Capacity, Effects};

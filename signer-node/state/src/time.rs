@@ -13,9 +13,9 @@
 
 use core::ops::{Add, Sub};
 
+use quorate_clock::Now;
 use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_policy::intent::Intent;
-use quorate_proto::clock::Now;
 
 /// The most that another party's wall clock may be ahead of this node's.
 pub const MAX_SKEW: TimeSpan = TimeSpan::from_ms(MAX_SKEW_MS);

@@ -1,11 +1,12 @@
 //! A node's audit log: its entries, the operations that wait for it, and tamper detection by
 //! witnesses.
 
+use parking_lot::Mutex;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use quorate_audit::{AuditEntry, Kind, Party};
@@ -318,7 +319,7 @@ fn searches_that_were_given_up_do_not_pile_up() {
     let asked = Arc::new(Mutex::new(0));
     let count = Arc::clone(&asked);
     let now = move || {
-        *count.lock().unwrap() += 1;
+        *count.lock() += 1;
         NOW
     };
     let inside = runtime.enter();
@@ -328,7 +329,7 @@ fn searches_that_were_given_up_do_not_pile_up() {
         offers: vec!["none".to_owned()],
         ..WitnessCall::default()
     };
-    let mut held = asked.lock().unwrap();
+    let mut held = asked.lock();
     *held = 0;
     for _ in 0..20 {
         assert!(recorder.answer(call.clone()).now_or_never().is_none());
@@ -338,7 +339,7 @@ fn searches_that_were_given_up_do_not_pile_up() {
     assert!(last.proofs.is_some());
     // Waits for the searches that have begun.
     drop(runtime);
-    let begun = *asked.lock().unwrap();
+    let begun = *asked.lock();
     assert!((2..=3).contains(&begun), "{begun}");
 }
 

@@ -5,10 +5,11 @@ mod governance;
 mod keygen;
 mod signing;
 
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_cluster_testkit::cluster::{ServiceRuntime, cluster_file};
@@ -227,7 +228,7 @@ impl Cluster {
     /// Starts serving a node, and relays its tunnel frames as a coordinator would.
     fn run(&mut self, node: usize, engine: Engine) {
         // The node dials at once, and must be registered before the answer arrives.
-        let mut nodes = self.switch.lock().unwrap();
+        let mut nodes = self.switch.lock();
         let service = ServiceRuntime::new(self.workers);
         let runtime = service.handle().clone();
         self.runtimes.insert(node, service);
@@ -254,12 +255,12 @@ impl Cluster {
             while let Some(frame) = receiver.recv().await {
                 match frame.body {
                     Some(Answer::Tunnel(piece)) => {
-                        let pieces = (*relay.lock().unwrap())(piece);
+                        let pieces = (*relay.lock())(piece);
                         for tunnel in pieces {
                             let Some(to) = ids.iter().position(|id| tunnel.to == *id) else {
                                 continue;
                             };
-                            let target = switch.lock().unwrap()[to].clone();
+                            let target = switch.lock()[to].clone();
                             let frame = CoordinatorFrame {
                                 version: FRAME_VERSION,
                                 call_id: 0,
@@ -274,19 +275,19 @@ impl Cluster {
                             }
                         }
                     }
-                    Some(Answer::PairAlarm(alarm)) => alarms.lock().unwrap().push((node, alarm)),
+                    Some(Answer::PairAlarm(alarm)) => alarms.lock().push((node, alarm)),
                     Some(Answer::Evidence(said)) => {
-                        found.lock().unwrap().push((node, said.evidence.to_vec()));
+                        found.lock().push((node, said.evidence.to_vec()));
                     }
                     Some(Answer::PoolEntries(list)) => {
                         let names = list.entries.iter().map(|name| name.to_vec()).collect();
-                        pools.lock().unwrap().insert((node, list.signers), names);
+                        pools.lock().insert((node, list.signers), names);
                     }
                     Some(Answer::ReshareProgress(update)) => {
-                        reshares.lock().unwrap().push((node, update));
+                        reshares.lock().push((node, update));
                     }
                     Some(Answer::DkgProgress(update)) => {
-                        progress.lock().unwrap().push((node, update));
+                        progress.lock().push((node, update));
                     }
                     _ => {}
                 }
@@ -316,7 +317,7 @@ impl Cluster {
     /// Stops a node as a crash would: nothing in memory survives. Its files no longer change
     /// afterwards, because the writer closes the database before releasing the lock.
     pub(crate) async fn stop(&mut self, node: usize) {
-        let Some(running) = self.switch.lock().unwrap()[node].take() else {
+        let Some(running) = self.switch.lock()[node].take() else {
             return;
         };
         drop(running);
@@ -326,7 +327,7 @@ impl Cluster {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         // Drop its announcements. None of its tasks is left to repeat them.
-        self.pools.lock().unwrap().retain(|(at, _), _| *at != node);
+        self.pools.lock().retain(|(at, _), _| *at != node);
     }
 
     /// Stops every node, leaving only its files.
@@ -352,7 +353,7 @@ impl Cluster {
 
     /// Isolates the nodes from each other, for tests of what a single node is told.
     pub(crate) fn keep_apart(&self) {
-        *self.relay.lock().unwrap() = Box::new(|_| Vec::new());
+        *self.relay.lock() = Box::new(|_| Vec::new());
     }
 
     pub(crate) fn advance(&self, ms: u64) {
@@ -367,14 +368,14 @@ impl Cluster {
     }
 
     pub(crate) fn runs(&self, node: usize) -> bool {
-        self.switch.lock().unwrap()[node].is_some()
+        self.switch.lock()[node].is_some()
     }
 
     /// Waits until no node runs more than the two tasks of [`Cluster::run`]. A stopped session
     /// still processes its queued messages.
     pub(crate) async fn sessions_ended(&self) {
         let rest = || {
-            let nodes = self.switch.lock().unwrap();
+            let nodes = self.switch.lock();
             let rests = |node: &Node| node.runtime.metrics().num_alive_tasks() <= 2;
             nodes.iter().flatten().all(rests).then_some(())
         };
@@ -389,12 +390,12 @@ impl Cluster {
 
     /// A running node.
     pub(crate) fn engine(&self, node: usize) -> Engine {
-        self.switch.lock().unwrap()[node].clone().expect("the node runs").engine
+        self.switch.lock()[node].clone().expect("the node runs").engine
     }
 
     /// Sends a frame to a node; there may be no answer.
     pub(crate) async fn send(&self, node: usize, frame: CoordinatorFrame) -> Option<v1::NodeFrame> {
-        let running = self.switch.lock().unwrap()[node].clone().expect("the node runs");
+        let running = self.switch.lock()[node].clone().expect("the node runs");
         running.runtime.spawn(async move { running.engine.call(frame).await }).await.unwrap()
     }
 

@@ -1,9 +1,10 @@
 //! Two concurrent coordinators: a peer session uses one that reaches both nodes, and each receives
 //! all unsolicited frames.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
 use quorate_core::id::NodeId;
 use quorate_proto::v1::{
@@ -42,14 +43,14 @@ impl Second {
     fn link(&self, cluster: &Cluster, node: usize) {
         let engine = cluster.engine(node);
         let mut frames = engine.attach_link(SECOND, SECOND_VERSION);
-        self.linked.lock().unwrap().insert(engine.node(), engine);
+        self.linked.lock().insert(engine.node(), engine);
         let coordinator = self.clone();
         tokio::spawn(async move {
             while let Some(frame) = frames.recv().await {
                 assert_eq!(frame.version, SECOND_VERSION, "as agreed on this link");
                 match frame.body.unwrap() {
                     Answer::Tunnel(piece) => coordinator.pass_on(piece).await,
-                    body => coordinator.heard.lock().unwrap().push((node, body)),
+                    body => coordinator.heard.lock().push((node, body)),
                 }
             }
         });
@@ -57,7 +58,7 @@ impl Second {
 
     async fn pass_on(&self, piece: v1::Tunnel) {
         let find = |id: &[u8]| {
-            let linked = self.linked.lock().unwrap();
+            let linked = self.linked.lock();
             linked.get(&NodeId::from_bytes(id.try_into().unwrap())).cloned()
         };
         let (target, piece) = match find(&piece.to) {
@@ -78,7 +79,7 @@ impl Second {
     /// Returns whether a node has reported the progress of a key's generation.
     fn has_heard(&self, node: usize, key: &str) -> bool {
         let request = Cluster::order(key, "").request_id;
-        let heard = self.heard.lock().unwrap();
+        let heard = self.heard.lock();
         heard.iter().any(|(from, body)| {
             let Answer::DkgProgress(said) = body else {
                 return false;
@@ -97,7 +98,7 @@ async fn keys_are_made_by_nodes_with_different_links_also_while_a_coordinator_di
     let passed = Arc::new(AtomicUsize::new(0));
     let (most, count) = (Arc::new(AtomicUsize::new(usize::MAX)), Arc::clone(&passed));
     let bound = Arc::clone(&most);
-    *cluster.relay.lock().unwrap() = Box::new(move |piece| {
+    *cluster.relay.lock() = Box::new(move |piece| {
         if piece.to == away.as_bytes().as_slice() {
             return refused(&piece).into_iter().collect();
         }
@@ -128,7 +129,7 @@ async fn keys_are_made_by_nodes_with_different_links_also_while_a_coordinator_di
         all.into_iter().all(|(node, key)| second.has_heard(node, key)).then_some(())
     };
     wait_for(everybody).await.expect("each has told the second");
-    let told = cluster.progress.lock().unwrap();
+    let told = cluster.progress.lock();
     let told_first = |node| told.iter().any(|(from, _)| *from == node);
     assert!(told_first(1) && told_first(2) && !told_first(0));
 }

@@ -137,7 +137,7 @@ impl Cluster {
     /// Entries that all nodes of a quorum have announced.
     fn entries(&self, quorum: &[usize]) -> Vec<Vec<u8>> {
         let set = indices(quorum);
-        let pools = self.pools.lock().unwrap();
+        let pools = self.pools.lock();
         let list = |at: &usize| pools.get(&(*at, set.clone())).cloned().unwrap_or_default();
         let mut common = list(&quorum[0]);
         for at in &quorum[1..] {
@@ -157,7 +157,7 @@ impl Cluster {
             loop {
                 let free = || {
                     let mut entries = self.entries(quorum);
-                    entries.retain(|name| !self.opened.lock().unwrap().contains(name));
+                    entries.retain(|name| !self.opened.lock().contains(name));
                     (entries.len() >= count).then_some(entries)
                 };
                 let in_time = tokio::time::timeout(asked_again, self.until(free));
@@ -253,7 +253,7 @@ impl Cluster {
         loop {
             match self.call(node, Call::EcdsaOpen(call.clone())).await {
                 Ok(Answer::EcdsaRound1(answer)) => {
-                    self.opened.lock().unwrap().insert(call.entry.to_vec());
+                    self.opened.lock().insert(call.entry.to_vec());
                     return Ok(answer.envelope.to_vec());
                 }
                 Err(failure) if self.needs_acknowledgements(&failure) => {

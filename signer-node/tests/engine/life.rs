@@ -260,7 +260,6 @@ async fn a_silent_node_ends_a_key_generation_without_blame() {
         let found = cluster
             .progress
             .lock()
-            .unwrap()
             .iter()
             .find(|(node, update)| *node == 0 && update.stage == "aborted")
             .cloned();
@@ -448,7 +447,7 @@ async fn a_node_with_another_threshold_is_named_at_once_and_not_accused() {
     }
     for (node, other) in [(0, "node 3"), (2, "node 1")] {
         let said = || {
-            let progress = cluster.progress.lock().unwrap();
+            let progress = cluster.progress.lock();
             let mut own = progress.iter().filter(|(from, _)| *from == node);
             own.find_map(|(_, update)| update.failure.clone())
         };

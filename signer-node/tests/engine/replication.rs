@@ -126,7 +126,7 @@ pub(crate) async fn until(cluster: &Cluster, mut done: impl FnMut(&Cluster) -> b
 #[tokio::test]
 async fn nodes_replicate_records_over_peer_sessions() {
     let (mut cluster, _) = behind().await;
-    *cluster.relay.lock().unwrap() = Box::new(|piece| vec![piece]);
+    *cluster.relay.lock() = Box::new(|piece| vec![piece]);
     cluster.restart(2).await;
     assert!(until(&cluster, |cluster| version(cluster, 2) == 2).await);
     // A freeze submitted to only one node, and its unfreeze. The offline node has seen neither.

@@ -184,7 +184,7 @@ impl Cluster {
             reached.is_some(),
             "node {node} has {:?}: {:?}",
             self.place(node, name),
-            self.reshares.lock().unwrap()
+            self.reshares.lock()
         );
     }
 

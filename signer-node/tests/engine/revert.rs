@@ -340,7 +340,7 @@ async fn no_replay_of_its_earlier_checkpoints_stops_a_node() {
 /// Restarts the node while the relay loses some frames, and expects it to recover afterwards.
 async fn assert_recovers_after_losing(is_lost: fn(&v1::Tunnel) -> bool) {
     let (mut cluster, policy) = ready(3).await;
-    *cluster.relay.lock().unwrap() =
+    *cluster.relay.lock() =
         Box::new(move |frame| if is_lost(&frame) { Vec::new() } else { vec![frame] });
     cluster.restart(NODE).await;
     let signed = cluster.pay(SOL / 100, 1);
@@ -349,7 +349,7 @@ async fn assert_recovers_after_losing(is_lost: fn(&v1::Tunnel) -> bool) {
         assert_eq!(code(cluster.announce(NODE, &signed).await), FailureCode::Unavailable);
     }
 
-    *cluster.relay.lock().unwrap() = Box::new(|frame| vec![frame]);
+    *cluster.relay.lock() = Box::new(|frame| vec![frame]);
     for _ in 0..10 {
         cluster.tick_all().await;
         tokio::time::sleep(core::time::Duration::from_millis(100)).await;

@@ -1,7 +1,8 @@
 //! Secrets do not leak into logs or files (attack A80).
 
+use parking_lot::Mutex;
 use std::io::Write;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use quorate_core::keys::KeyShare;
@@ -17,7 +18,7 @@ struct Captured(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Captured {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend_from_slice(bytes);
+        self.0.lock().extend_from_slice(bytes);
         Ok(bytes.len())
     }
 
@@ -81,7 +82,7 @@ async fn a80_the_most_verbose_log_contains_no_secret() {
     cluster.share(0, &request).await.unwrap_err();
     let talk =
         format!("{:?} {:?} {:?}", cluster.engine(0), cluster.config(0), cluster.engine(0).status());
-    let mut texts = vec![talk, String::from_utf8(log.0.lock().unwrap().clone()).unwrap()];
+    let mut texts = vec![talk, String::from_utf8(log.0.lock().clone()).unwrap()];
     assert!(texts[1].contains("shares released"), "the log was not captured");
     for node in 0..3 {
         let entries = cluster.recorded(node).await;

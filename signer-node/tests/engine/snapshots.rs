@@ -90,7 +90,7 @@ impl Hosted {
     async fn run_copy(&self) {
         let (cluster, me) = (&self.cluster, self.cluster.id(0));
         let (inbox, mut incoming) = mpsc::unbounded_channel();
-        *cluster.relay.lock().unwrap() = Box::new(move |piece| {
+        *cluster.relay.lock() = Box::new(move |piece| {
             if piece.to == me.as_bytes().as_slice() {
                 let _gone = inbox.send(piece);
             } else if piece.from != me.as_bytes().as_slice() {
@@ -155,7 +155,7 @@ impl Hosted {
         let reconnect = async {
             // Whatever the call has to write is on disk before this.
             cluster.announce(0, &cluster.pay(1, 1)).await.unwrap();
-            *cluster.relay.lock().unwrap() = Box::new(|piece| vec![piece]);
+            *cluster.relay.lock() = Box::new(|piece| vec![piece]);
             for (from, to) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
                 let dial = v1::Tunnel {
                     from: cluster.id(from).as_bytes().to_vec().into(),
@@ -231,7 +231,7 @@ async fn peers_drop_their_halves_of_entries_that_a_node_has_dropped() {
     let dead = cluster.filled(&[0, 1], 2).await;
     cluster.clocks[1].wall.fetch_add(MINUTE, Ordering::SeqCst);
     let gone = wait_for(|| {
-        let pools = cluster.pools.lock().unwrap();
+        let pools = cluster.pools.lock();
         let held = &pools[&(0, vec![1, 2])];
         dead.iter().all(|name| !held.contains(name)).then_some(())
     });
@@ -244,7 +244,7 @@ async fn payments_that_follow_each_other_ask_nobody() {
     assert_eq!(hosted.pay().await, Ok(()));
     let (me, sent) = (hosted.cluster.id(0), Arc::new(AtomicUsize::new(0)));
     let counted = Arc::clone(&sent);
-    *hosted.cluster.relay.lock().unwrap() = Box::new(move |piece| {
+    *hosted.cluster.relay.lock() = Box::new(move |piece| {
         // A length-prefixed marker message of 42 bytes, in a TLS 1.3 record.
         if piece.from == me.as_bytes().as_slice() && piece.data.len() == 42 + 4 + 22 {
             counted.fetch_add(1, Ordering::SeqCst);

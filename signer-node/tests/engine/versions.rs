@@ -1,16 +1,17 @@
 //! Two nodes of different builds: the older one drops unknown messages, and blames nobody.
 //! Without a common version, it drops all messages.
 
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::envelope::{Envelope, Header, Kind as Message};
 use quorate_core::id::{NodeId, SessionId};
 use quorate_core::identity::IdentityKey;
 use quorate_core::session::Recipient;
-use quorate_proto::channel::nested::{Tunnel, TunnelIdentity};
 use quorate_proto::v1::{self, coordinator_frame::Body as Call};
+use quorate_tls::nested::{Tunnel, TunnelIdentity};
 use signer_node::engine::FRAME_VERSION;
 use signer_node::seal::{Kind, Label};
 use zeroize::Zeroizing;
@@ -83,7 +84,7 @@ impl Later {
         }
         let (connection, tunnel, sent) = self.live.as_mut().unwrap();
         let fed = tunnel.feed(&piece.data).expect("a good session");
-        self.heard.lock().unwrap().extend(fed.messages.iter().map(|message| message.to_vec()));
+        self.heard.lock().extend(fed.messages.iter().map(|message| message.to_vec()));
         let data = fed.send;
         if data.is_empty() {
             return Vec::new();
@@ -121,7 +122,7 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
     cluster.stop(later).await;
     let (me, sessions) = (peer.me, Arc::new(AtomicU64::new(0)));
     let counted = Arc::clone(&sessions);
-    *cluster.relay.lock().unwrap() = Box::new(move |piece| {
+    *cluster.relay.lock() = Box::new(move |piece| {
         if piece.to != me.as_bytes().as_slice() {
             return vec![piece];
         }
@@ -136,9 +137,9 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
     let agreed = wait_for(|| cluster.engine(node).peer_version(&me));
     assert_eq!(agreed.await, Some(FRAME_VERSION), "it has read the last message");
     assert_eq!(sessions.load(Ordering::SeqCst), 1, "in the first session");
-    assert!(cluster.evidence.lock().unwrap().is_empty());
-    assert!(cluster.alarms.lock().unwrap().is_empty());
-    let progress = cluster.progress.lock().unwrap();
+    assert!(cluster.evidence.lock().is_empty());
+    assert!(cluster.alarms.lock().is_empty());
+    let progress = cluster.progress.lock();
     let aborted = progress.iter().find(|(_, said)| said.stage == "aborted");
     assert!(aborted.is_none(), "{aborted:?}");
 }
@@ -157,13 +158,13 @@ async fn a_peer_without_a_common_version_gets_no_answers() {
     cluster.stop(later).await;
     let me = peer.me;
     let heard = Arc::clone(&peer.heard);
-    *cluster.relay.lock().unwrap() = Box::new(move |piece| {
+    *cluster.relay.lock() = Box::new(move |piece| {
         if piece.to == me.as_bytes().as_slice() { peer.answer(&piece) } else { vec![piece] }
     });
 
     cluster.call(node, Call::StartDkg(Cluster::order("hot", "ed25519"))).await.unwrap();
     let pages = || {
-        let heard = heard.lock().unwrap();
+        let heard = heard.lock();
         heard.iter().filter(|message| message.starts_with(&BARE_PAGE)).count()
     };
     wait_for(|| (pages() > 0).then_some(())).await.expect("the first query is answered");

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use quorate_policy::{cluster::ClusterFile, id::ClusterId};
-use quorate_proto::channel::{
+use quorate_testkit::files::write_private;
+use quorate_tls::{
     config::Files,
     dial::Target,
     identity::{Role, SpkiPin},
     pki::{Authority, Issued, Validity, make_ca},
 };
-use quorate_testkit::files::write_private;
 
 use crate::cluster::now_ms;
 

@@ -35,7 +35,6 @@ impl Pooler {
         Some(Self::spawn(database))
     }
 
-    #[expect(clippy::panic, reason = "a panic fails the test")]
     fn spawn(database: &str) -> Self {
         let server: postgres::Config = database.parse().expect("a URL");
         let postgres::config::Host::Tcp(host) = &server.get_hosts()[0] else {

@@ -13,12 +13,8 @@ pub(crate) mod scripted;
 mod tests;
 mod transport;
 
-use std::{
-    future::poll_fn,
-    sync::{Arc, Mutex, PoisonError},
-    task::Poll,
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use quorate_policy::chain::Chain;
@@ -203,7 +199,7 @@ impl Endpoints {
         tally: &(dyn Fn(&[T]) -> Tally + Sync),
     ) -> (Vec<T>, Vec<RpcError>) {
         let values = Mutex::new(Vec::new());
-        let lock = || values.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || values.lock();
         let store = |endpoint| {
             let answer = ask(endpoint);
             async move { answer.await.map(|value| lock().push(value)) }.boxed()

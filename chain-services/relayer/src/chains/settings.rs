@@ -5,8 +5,8 @@ mod endpoint;
 
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
+use quorate_host::settings::Reader;
 use quorate_policy::{chain::Chain, payload::MAX_CLAIMS};
-use quorate_proto::settings::Reader;
 
 use self::defaults::ChainDefaults;
 pub(crate) use self::endpoint::{Credentials, EndpointSettings};

@@ -3,10 +3,11 @@
 //! Its calls do not grow with the number of accounts: a value is read when an account needs it, and
 //! serves all others for a poll interval. A chain without work makes no calls.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     any::{Any, TypeId},
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -144,7 +145,7 @@ impl ChainTracker {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

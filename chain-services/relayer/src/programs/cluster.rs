@@ -1,8 +1,9 @@
 //! The connection to the coordinator, which is trusted for liveness only.
 
+use parking_lot::Mutex;
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -179,11 +180,11 @@ impl Cluster {
     }
 
     pub(crate) fn policy(&self) -> Arc<Document> {
-        Arc::clone(&self.policy.lock().unwrap_or_else(PoisonError::into_inner).1)
+        Arc::clone(&self.policy.lock().1)
     }
 
     pub(crate) fn policy_text(&self) -> Vec<u8> {
-        self.policy.lock().unwrap_or_else(PoisonError::into_inner).0.clone()
+        self.policy.lock().0.clone()
     }
 
     /// Fetches the active policy, and returns whether it has changed.
@@ -193,7 +194,7 @@ impl Cluster {
             text = self.client.confirmed_policy().await?;
         }
 
-        let mut policy = self.policy.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut policy = self.policy.lock();
         if policy.0 == text {
             return Ok(false);
         }

@@ -1,9 +1,7 @@
 //! The relayer's metrics. Their labels come from the configuration and the policy.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
 
 use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape};
 
@@ -152,7 +150,7 @@ impl Metrics {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

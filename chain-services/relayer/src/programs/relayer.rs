@@ -12,11 +12,12 @@ mod reports;
 mod top_up;
 pub(super) mod worker;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, HashMap},
     pin::pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -319,6 +320,6 @@ impl Relayer {
     }
 
     fn inboxes(&self) -> MutexGuard<'_, HashMap<String, Inbox>> {
-        self.inboxes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inboxes.lock()
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use quorate_client::Error;
+use quorate_io::bounded;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::bounded;
 use quorate_service::{
     metrics::{Exporter, Scrape, tls::report_tls_files},
     systemd,

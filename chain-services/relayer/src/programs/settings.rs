@@ -8,12 +8,10 @@ use std::{
     sync::Arc,
 };
 
+use quorate_host::settings::{Problem, Reader};
 use quorate_policy::id::MachineId;
-use quorate_proto::{
-    channel::config::Files,
-    settings::{Problem, Reader},
-};
 use quorate_service::metrics;
+use quorate_tls::config::Files;
 
 use crate::{
     chains::{

@@ -1,12 +1,8 @@
 //! `quorate cluster bench --http`: sends the payments over the HTTP API, with TLS and one connection per
 //! concurrent request.
 
-use std::{
-    collections::HashMap,
-    fmt::Display,
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::HashMap, fmt::Display, net::SocketAddr, sync::Arc};
 
 use ed25519_dalek::SigningKey;
 use http_body_util::BodyExt as _;
@@ -24,13 +20,11 @@ use quorate_policy::{
     intent::SignedIntent,
     token::{self, Call, Token},
 };
-use quorate_proto::{
-    channel::{
-        config::{client_config, now},
-        identity::{RoleKind, SpkiPin},
-        reload::Reloader,
-    },
-    v1,
+use quorate_proto::v1;
+use quorate_tls::{
+    config::{client_config, now},
+    identity::{RoleKind, SpkiPin},
+    reload::Reloader,
 };
 use rustls::{ClientConfig, pki_types::ServerName};
 use serde::Deserialize;
@@ -95,7 +89,7 @@ impl Http {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<SendRequest<String>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 
     async fn connect(&self) -> Result<SendRequest<String>, Fail> {

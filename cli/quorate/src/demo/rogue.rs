@@ -4,12 +4,13 @@
 //! It has everything that an attacker on the coordinator's host would have. Nodes cannot tell it
 //! from the real coordinator and do not need to: they sign only what they have verified themselves.
 
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
     pin::Pin,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -17,10 +18,6 @@ use std::{
 
 use quorate_policy::{context::SummaryVersion, id::ClusterId, statement::SignedStatement};
 use quorate_proto::{
-    channel::{
-        acceptor::{self, Options},
-        config::Files,
-    },
     metadata::summary_version,
     v1::{
         Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, ReadingAnswer,
@@ -31,6 +28,10 @@ use quorate_proto::{
         node_reader_server::{NodeReader, NodeReaderServer},
     },
     versions::{GREETING, Versions},
+};
+use quorate_tls::{
+    acceptor::{self, Options},
+    config::Files,
 };
 use tokio::{
     net::TcpListener,

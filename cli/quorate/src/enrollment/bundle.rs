@@ -3,10 +3,7 @@
 use std::path::Path;
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{
-    channel::{config::Trust, identity::Leaf},
-    renewals::verify_certificate,
-};
+use quorate_tls::{config::Trust, identity::Leaf, renewals::verify_certificate};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, pem::PemObject as _};
 
 use super::{TrustRoot, field, has_format, pem, read_text, root::certificates};

@@ -4,7 +4,7 @@ use std::{path::Path, sync::Arc};
 
 use ed25519_dalek::VerifyingKey;
 use quorate_keystore::Signer;
-use quorate_proto::channel::{config::provider, identity::SpkiPin, pki};
+use quorate_tls::{config::provider, identity::SpkiPin, pki};
 use rcgen::{
     CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType, DnValue,
     PKCS_ECDSA_P256_SHA256, PKCS_ED25519, PublicKeyData, SignatureAlgorithm,

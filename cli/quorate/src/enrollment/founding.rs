@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::channel::identity::Leaf;
+use quorate_tls::identity::Leaf;
 use serde_json::{Value, json};
 use toml_edit::Array;
 

@@ -6,12 +6,12 @@
 use std::path::Path;
 
 use clap::ValueEnum;
+use quorate_host::settings::Reader;
 use quorate_policy::{
     chain::Chain,
     credential::CredentialKey,
     id::{ClusterId, MachineId},
 };
-use quorate_proto::settings::Reader;
 use toml_edit::Array;
 
 use super::{field, has_format, read_text};

@@ -8,16 +8,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_file_guard::disk::{sync_folder_of, write_and_rename};
+use quorate_io::bounded::read_open;
 use quorate_node_cli::interrupt;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{
-    bounded::read_open,
-    channel::{
-        config::Files,
-        identity::{Leaf, Role},
-    },
-    disk::write_and_rename,
-    settings::sync_folder_of,
+use quorate_tls::{
+    config::Files,
+    identity::{Leaf, Role},
 };
 use zeroize::Zeroizing;
 
@@ -264,7 +261,7 @@ fn write_as(path: &Path, bytes: &[u8], owner: Option<&Metadata>, mode: u32) -> R
     let _whole = interrupt::defer()?;
     let draft = path.with_added_extension("new");
     let write = || {
-        let file = quorate_keystore::create_draft(&draft)?;
+        let file = quorate_file_guard::disk::create_draft(&draft)?;
         set_access(&file, owner, mode)?;
         write_and_rename(file, bytes, &draft, path)?;
         sync_folder_of(path)

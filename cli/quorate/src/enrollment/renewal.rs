@@ -9,7 +9,7 @@
 use std::path::Path;
 
 use quorate_policy::id::ClusterId;
-use quorate_proto::channel::identity::{Serial, SpkiPin};
+use quorate_tls::identity::{Serial, SpkiPin};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 

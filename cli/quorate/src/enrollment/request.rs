@@ -6,14 +6,12 @@
 
 use std::path::Path;
 
+use quorate_host::settings::Reader;
 use quorate_policy::{
     credential::CredentialKey,
     id::{ClusterId, PrincipalId},
 };
-use quorate_proto::{
-    channel::identity::{Role, SpkiPin},
-    settings::Reader,
-};
+use quorate_tls::identity::{Role, SpkiPin};
 use sha2::{Digest as _, Sha256};
 
 use super::{TlsKey, csr, field, grouped, has_format, parse_grouped, read_text};

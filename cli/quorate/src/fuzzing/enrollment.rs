@@ -10,7 +10,7 @@ use quorate_policy::{
     cluster::{ClusterFile, NodeEntry},
     id::{ClusterId, PrincipalId},
 };
-use quorate_proto::channel::identity::{Serial, SpkiPin};
+use quorate_tls::identity::{Serial, SpkiPin};
 
 use crate::{
     enrollment::{self, Bundle, Party, Renewal, RenewalFile, Request, TlsKey},

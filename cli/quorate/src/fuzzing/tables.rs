@@ -1,6 +1,6 @@
 //! Payout files and price files.
 
-use quorate_coordinator::statement::Valuation;
+use quorate_formats::statement::Valuation;
 use quorate_policy::document::Document;
 use quorate_proto::books::SignedAmount;
 

@@ -11,9 +11,10 @@ use std::{
 use ed25519_dalek::SigningKey;
 use quorate_audit::{Party, Proof, Query, Reader, Trust};
 use quorate_client::{Client, RequestId, State, Status, list};
+use quorate_file_guard::disk::sync_folder_of;
 use quorate_node_cli::interrupt::{self, Unfinished};
 use quorate_policy::{intent::MAX_LIFETIME_MS, time::format_utc};
-use quorate_proto::{settings::sync_folder_of, v1};
+use quorate_proto::v1;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempDir;

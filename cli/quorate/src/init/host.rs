@@ -2,14 +2,12 @@
 
 use std::path::Path;
 
+use quorate_host::settings::{ConfigError, Reader, read_text};
 use quorate_policy::{
     cluster::{ClusterFile, NodeEntry},
     id::ClusterId,
 };
-use quorate_proto::{
-    convert::reshare::roster_of,
-    settings::{ConfigError, Reader, read_text},
-};
+use quorate_proto::convert::reshare::roster_of;
 
 use crate::fail::Fail;
 

@@ -10,7 +10,7 @@ use std::{
 };
 
 use alloy_primitives::{Address, U256, hex};
-use quorate_service::outbound::{Caller, Target};
+use quorate_http::{Caller, Target};
 use serde_json::{Value, json};
 
 use super::{POLL_INTERVAL, Process, TIMEOUT, free_address};

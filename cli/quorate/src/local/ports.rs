@@ -1,10 +1,10 @@
 //! Allocates loopback ports that stay free until a service starts, and across its restarts.
 
+use parking_lot::Mutex;
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr, UdpSocket},
     ops::Range,
-    sync::{Mutex, PoisonError},
 };
 
 use tokio::net::TcpSocket;
@@ -40,7 +40,7 @@ pub fn free_addresses(count: u16) -> Result<SocketAddr, Fail> {
         let row = (first..first.saturating_add(count)).map(claim);
         match row.collect::<io::Result<Vec<_>>>() {
             Ok(row) => {
-                let mut claims = CLAIMS.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut claims = CLAIMS.lock();
                 claims.extend(row);
                 return Ok(SocketAddr::from((Ipv4Addr::LOCALHOST, first)));
             }

@@ -65,7 +65,7 @@ impl Process {
             command.arg("--stop-on-eof").stdin(Stdio::piped());
         }
         #[cfg(debug_assertions)]
-        quorate_proto::clock::ahead::hand_on(&mut command);
+        quorate_clock::ahead::hand_on(&mut command);
         Self::of_command(&mut command, format!("{role} {}", config.display()), log)
     }
 

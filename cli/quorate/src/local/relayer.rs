@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_node_cli::clock::now_ms;
-use quorate_proto::channel::pki::{Authority, Issued, Validity};
+use quorate_tls::pki::{Authority, Issued, Validity};
 
 use super::{LocalCluster, Process};
 use crate::{bounded, fail::Fail, init, people};

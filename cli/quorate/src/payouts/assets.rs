@@ -1,6 +1,6 @@
 //! The asset of a row, and the unit of its amount. Every cell that names one must name the same.
 
-use quorate_coordinator::address_book::{entry::read_recipient, table::Row};
+use quorate_formats::address_book::{entry::read_recipient, table::Row};
 use quorate_policy::{
     chain::{Address, Asset, Chain, SpellingError, token_at},
     document::{

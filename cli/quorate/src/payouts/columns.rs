@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_coordinator::address_book::{
+use quorate_formats::address_book::{
     entry::read_address,
     table::{Row, Table},
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_coordinator::address_book::{entry::read_address, table::heading_words};
+use quorate_formats::address_book::{entry::read_address, table::heading_words};
 use quorate_policy::{
     chain::{Asset, Chain},
     document::{

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_coordinator::address_book::{
+use quorate_formats::address_book::{
     entry::read_address,
     table::{Row, heading_words},
 };

@@ -1,6 +1,6 @@
 //! The heading of a price file, and the rows that are not prices.
 
-use quorate_coordinator::address_book::table::{Row, Table};
+use quorate_formats::address_book::table::{Row, Table};
 use quorate_policy::document::units::foreign::{is_currency, is_currency_sign};
 
 use super::{

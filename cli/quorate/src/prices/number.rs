@@ -3,7 +3,7 @@
 use std::fmt;
 
 use alloy_primitives::U512;
-use quorate_coordinator::statement::decimal;
+use quorate_formats::statement::decimal;
 use quorate_policy::{amount::Amount, document::units::foreign::is_currency_sign};
 use quorate_proto::books::SignedAmount;
 

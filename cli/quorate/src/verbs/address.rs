@@ -5,7 +5,7 @@ pub(super) mod list;
 mod remove;
 
 use quorate_client::Client;
-use quorate_coordinator::address_book::entry::{FieldError, select_list};
+use quorate_formats::address_book::entry::{FieldError, select_list};
 use quorate_policy::{
     document::{Document, PolicyHash, address_book::record::RecordKind, address_list::AddressList},
     records::addresses::AddressRecord,

@@ -10,7 +10,7 @@ mod sync;
 
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{cluster::ClusterFile, time};
-use quorate_proto::channel::{
+use quorate_tls::{
     identity::{Leaf, Role, Serial},
     pki::{Authority, Issued, Revocations, Validity},
 };

@@ -2,15 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_host::settings::read_text;
 use quorate_node_cli::{
     args::CheckConfigArgs,
     commands::check::{self, ServiceChecks, check_log_filter, error_of, report},
     user::User,
 };
-use quorate_proto::{
-    channel::{config::now, web::check_certificate},
-    settings::read_text,
-};
+use quorate_tls::{config::now, web::check_certificate};
 
 use super::relayer::sweeper::SweeperConfig;
 use crate::{fail::Fail, output::Reply};

@@ -5,7 +5,7 @@ use std::{io::ErrorKind, path::Path};
 use ed25519_dalek::SigningKey;
 use quorate_keystore::{Curve, Device, DeviceError, DeviceFile, KeyFile};
 use quorate_policy::credential::CredentialKey;
-use quorate_proto::channel::{identity::SpkiPin, key::seed_of_pem};
+use quorate_tls::{identity::SpkiPin, key::seed_of_pem};
 use serde_json::json;
 use zeroize::Zeroizing;
 

@@ -23,8 +23,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_file_guard::disk::sync_folder_of;
+use quorate_host::settings::read_text;
 use quorate_node_cli::user::User;
-use quorate_proto::settings::{read_text, sync_folder_of};
 use rustix::fs::{FlockOperation, OFlags, fcntl_lock};
 use serde_json::{Value, json};
 use tempfile::TempDir;

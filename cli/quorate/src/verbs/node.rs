@@ -15,10 +15,10 @@ use quorate_policy::{
     governance::KeyOperation,
 };
 use quorate_proto::{
-    channel::pki::{Authority, Validity},
     states::{KeyStatus, ShareState, Stateful as _},
     v1::{KeyHolder, KeyInfo, NodeInfo},
 };
+use quorate_tls::pki::{Authority, Validity};
 use serde_json::{Value, json};
 
 pub(super) use self::waits::Waits;

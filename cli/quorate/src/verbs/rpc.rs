@@ -8,9 +8,9 @@ use std::{
 };
 
 use quorate_client::order::DEFAULT_LIFETIME;
+use quorate_host::secrets::{SecretOwner, check_secret};
 use quorate_node_cli::{service, signals::StopSignals};
 use quorate_relayer::{RpcServer, RpcServerError, RpcServerSettings};
-use quorate_service::secrets::{SecretOwner, check_secret};
 use zeroize::Zeroizing;
 
 use super::transfer::open_initiator;

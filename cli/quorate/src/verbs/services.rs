@@ -6,8 +6,8 @@ use quorate_coordinator::{
     Config, RunError,
     store::{Sqlite, StoreError},
 };
+use quorate_file_guard::disk::{folder_of, sync_folder_of};
 use quorate_node_cli::{Outcome, args::RunArgs, config::ConfigFile, service, signals::StopSignals};
-use quorate_proto::{disk::folder_of, settings::sync_folder_of};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
 

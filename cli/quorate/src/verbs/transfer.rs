@@ -14,7 +14,7 @@ use quorate_client::{
     Client, Error, Fix, RequestId, Retry, State, Transfer, TransferState, TransferStatus,
     transfer::{TransferQuery, sweeps::unit_of_all},
 };
-use quorate_coordinator::address_book::entry::read_address;
+use quorate_formats::address_book::entry::read_address;
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     document::{Document, PolicyHash, units::written::WrittenAmount},

@@ -9,14 +9,14 @@ use std::{
 use quorate_client::{Client, Error, Fix, Options, Retry};
 use quorate_policy::id::ClusterId;
 use quorate_proto::{
-    channel::{
-        config::Files,
-        dial::{self, Target},
-        identity::{Leaf, Role, SpkiPin},
-        pki::{self, Authority, Validity},
-    },
     v1::{Hello, HelloProof, NodeFrame, node_frame::Body, node_link_client::NodeLinkClient},
     versions::Versions,
+};
+use quorate_tls::{
+    config::Files,
+    dial::{self, Target},
+    identity::{Leaf, Role, SpkiPin},
+    pki::{self, Authority, Validity},
 };
 use rustls::{
     ClientConfig, RootCertStore,

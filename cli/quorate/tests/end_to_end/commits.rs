@@ -1,11 +1,12 @@
 //! Two coordinators share a database, and one is killed at each of its commits: just before the
 //! database receives the commit, and just before the coordinator receives the acknowledgement.
 
+use parking_lot::Mutex;
 use std::{
     io::{Read, Write},
     net::{Ipv4Addr, Shutdown, TcpListener, TcpStream},
     process::Command,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -75,7 +76,7 @@ impl DatabaseProxy {
     }
 
     fn plan(&self, plan: Option<KillPlan>) -> bool {
-        let mut planned = self.planned.lock().expect("no panic");
+        let mut planned = self.planned.lock();
         core::mem::replace(&mut *planned, plan).is_some()
     }
 }
@@ -100,7 +101,7 @@ fn forward(coordinator: &TcpStream, database: &TcpStream, planned: &SharedKillPl
     std::thread::spawn(move || {
         let mut part = [0; 16_384];
         while let Ok(length @ 1..) = answers.read(&mut part) {
-            if let Some(plan) = at_answer.lock().expect("no panic").take() {
+            if let Some(plan) = at_answer.lock().take() {
                 plan.execute();
                 break;
             }
@@ -146,7 +147,7 @@ fn kill_if_due(planned: &SharedKillPlan, at_answer: &SharedKillPlan) -> bool {
             true
         }
         later => {
-            *at_answer.lock().expect("no panic") = later;
+            *at_answer.lock() = later;
             false
         }
     }
@@ -154,7 +155,7 @@ fn kill_if_due(planned: &SharedKillPlan, at_answer: &SharedKillPlan) -> bool {
 
 /// Counts a commit, and returns the plan if it is due.
 fn due(planned: &SharedKillPlan) -> Option<KillPlan> {
-    let mut planned = planned.lock().expect("no panic");
+    let mut planned = planned.lock();
     let plan = planned.as_mut()?;
     plan.commits -= 1;
     if plan.commits == 0 { planned.take() } else { None }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt as _, path::Path};
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::channel::identity::Leaf;
+use quorate_tls::identity::Leaf;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
 use crate::end_to_end::verbs::{ok, quorate, run_ok};

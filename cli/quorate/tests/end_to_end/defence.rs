@@ -1,10 +1,11 @@
 //! Guardians, block lists and the risk gate, with real processes and a local HTTP risk gate.
 
+use parking_lot::Mutex;
 use std::{
     io::{Read as _, Write as _},
     net::{SocketAddr, TcpStream},
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use cli::local::free_address;
@@ -301,7 +302,7 @@ async fn answer(request: StubRequest, key: SigningKey, asked: QueriedKeys) -> Op
     let read: Value = serde_json::from_slice(&question).expect("JSON");
     assert_eq!(read["transfers"][0]["to"], bs58::encode(PAYEE).into_string());
     let name = read["idempotency_key"].as_str().expect("a name");
-    asked.lock().expect("no panic").push(name.to_owned());
+    asked.lock().push(name.to_owned());
     let signed = |signed: &str, said: &str| {
         let text = [format!("quorate/gate/v1\n{signed}\n").as_bytes(), &question].concat();
         let signature = hex::encode(key.sign(&text).to_bytes());
@@ -375,7 +376,7 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     let approvals = &json(&world, "receipt verify held.json")["approvals"];
     assert_eq!(approvals.as_array().map(Vec::len), Some(1));
 
-    let mut asked = asked.lock().expect("no panic").clone();
+    let mut asked = asked.lock().clone();
     asked.sort();
     let each_once = ["ask", "forged", "garbage", "go", "hangs", "redirect", "refuse"];
     assert_eq!(asked, each_once);

@@ -85,7 +85,7 @@ async fn oversized_files_devices_and_pipes_are_refused() {
 
 #[test]
 fn a_file_of_exactly_the_limit_is_read() {
-    use quorate_proto::bounded::read;
+    use quorate_io::bounded::read;
     let file = tempfile::NamedTempFile::new().expect("a file");
     fs::write(&file, [7; 100]).expect("written");
     assert_eq!(read(file.path(), 100).expect("it fits"), [7; 100]);

@@ -4,12 +4,13 @@ mod addresses;
 mod pins;
 mod rules;
 
+use parking_lot::Mutex;
 use std::{
     convert::Infallible,
     fs,
     marker::PhantomData,
     path::Path,
-    sync::{Arc, Mutex},
+    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -23,7 +24,6 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_client::{Options, ceremony::Change};
 use quorate_core::identity::IdentityKey;
 use quorate_proto::{
-    channel::{acceptor, dial, identity::SpkiPin},
     link::backups::backup_digest,
     v1::{
         BackupReport, FitnessEvidence, FitnessQuery, NodeStatement, PolicyInfo, WalletList,
@@ -36,6 +36,7 @@ use quorate_proto::{
         recovery_server::RecoveryServer,
     },
 };
+use quorate_tls::{acceptor, dial, identity::SpkiPin};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -183,7 +184,7 @@ impl Fitness for LyingCoordinator {
             FitnessClient::new(self.real.clone()).get_fitness_evidence(query.clone()).await?;
         let mut statements = real.into_inner().statements;
         statements.sort_by_key(|statement| statement.node);
-        self.lie.lock().expect("a lock")(&query.challenge, &mut statements);
+        self.lie.lock()(&query.challenge, &mut statements);
         Ok(Response::new(FitnessEvidence { statements, failed_checks: Vec::new() }))
     }
 }
@@ -203,12 +204,12 @@ impl Service<http::Request<Body>> for LyingCoordinator {
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         if request.uri().path().ends_with("/GetPolicy")
-            && let Some(policy) = &*self.policy.lock().expect("a lock")
+            && let Some(policy) = &*self.policy.lock()
         {
             return Box::pin(std::future::ready(Ok(grpc_response(policy))));
         }
         if request.uri().path().ends_with("/ListWallets")
-            && let Some(wallets) = &*self.wallets.lock().expect("a lock")
+            && let Some(wallets) = &*self.wallets.lock()
         {
             return Box::pin(std::future::ready(Ok(grpc_response(wallets))));
         }
@@ -307,7 +308,7 @@ impl LyingCoordinator {
         root: &Path,
         lie: impl Fn(&[u8], &mut Vec<NodeStatement>) + Send + 'static,
     ) -> Value {
-        *self.lie.lock().expect("a lock") = Box::new(lie);
+        *self.lie.lock() = Box::new(lie);
         run_ok(root, "status --cluster lying.toml")
     }
 }

@@ -15,15 +15,13 @@ use quorate_policy::{
     approval::{Approval, Decision},
     statement::Statement,
 };
-use quorate_proto::{
-    channel::{
-        config::Files,
-        dial::{Target, connect_lazy},
-        identity::SpkiPin,
-    },
-    v1::{self, WitnessRefusal, audit_client::AuditClient},
-};
+use quorate_proto::v1::{self, WitnessRefusal, audit_client::AuditClient};
 use quorate_testkit::wait::Deadline;
+use quorate_tls::{
+    config::Files,
+    dial::{Target, connect_lazy},
+    identity::SpkiPin,
+};
 use serde_json::json;
 use tonic::{Code, transport::Channel};
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use cli::demo::chain::ChainCluster;
-use quorate_service::outbound::{Caller, Target};
+use quorate_http::{Caller, Target};
 use serde_json::{Value, json};
 
 use crate::end_to_end::{

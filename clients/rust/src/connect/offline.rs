@@ -4,7 +4,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::wallet_selector::wallet_id;
-use quorate_proto::{channel::dial, v1};
+use quorate_proto::v1;
+use quorate_tls::dial;
 
 use super::{Client, DEFAULT_TIMEOUT};
 use crate::{

@@ -1,16 +1,12 @@
 //! Ends the access of a name that the policy has removed, and keeps track of the client
 //! certificates whose names the policy lacks.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 
 use quorate_policy::installed::names::party_names;
-use quorate_proto::{
-    channel::identity::RoleKind,
-    v1::{Failure, FailureCode},
-};
+use quorate_proto::v1::{Failure, FailureCode};
+use quorate_tls::identity::RoleKind;
 
 use super::{Api, Caller};
 use crate::{clock, intake::limit::Account};
@@ -27,7 +23,7 @@ pub(super) struct CertificateNames(Mutex<BTreeMap<String, u64>>);
 
 impl CertificateNames {
     pub(super) fn note_call(&self, name: &str) {
-        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.0.lock();
         if let Some(last_call_ms) = names.get_mut(name) {
             *last_call_ms = clock::now_ms();
         } else if names.len() < MAX_NAMES {
@@ -37,7 +33,7 @@ impl CertificateNames {
 
     fn in_use(&self) -> Vec<String> {
         let since_ms = clock::now_ms().saturating_sub(IN_USE_MS);
-        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.0.lock();
         names.retain(|_, last_call_ms| *last_call_ms >= since_ms);
         names.keys().cloned().collect()
     }

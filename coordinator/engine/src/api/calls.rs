@@ -15,10 +15,10 @@ use quorate_policy::{
     tally::SummaryComparison,
 };
 use quorate_proto::{
-    channel::identity::RoleKind,
     convert::at_most,
     v1::{self, Failure, FailureCode},
 };
+use quorate_tls::identity::RoleKind;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::{Api, Caller, SignatureAccess};

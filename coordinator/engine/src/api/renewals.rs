@@ -9,21 +9,21 @@ use quorate_coordinator_store::{
     failure::from_store,
     store::renewals::{RenewalFile, RenewalKind},
 };
+use quorate_io::bounded;
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::{
-    bounded,
-    channel::{
-        config::{Trust, now},
-        identity::Peer,
-        pki::Revocations,
-    },
     convert::at_most,
-    renewals::{MAX_ITEM_BYTES, MAX_ITEMS, verify_certificate},
     v1::{
         CertificateBatch, CertificateQuery, CertificatesPublished, Failure, FailureCode,
         PublishedCertificate, RenewalList, RenewalSlot, RenewalStored, RenewalsQuery,
         renewals_server::Renewals,
     },
+};
+use quorate_tls::{
+    config::{Trust, now},
+    identity::Peer,
+    pki::Revocations,
+    renewals::{MAX_ITEM_BYTES, MAX_ITEMS, verify_certificate},
 };
 use sha2::{Digest as _, Sha256};
 use tonic::{Extensions, Request, Response, Status};

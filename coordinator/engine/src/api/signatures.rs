@@ -13,7 +13,8 @@ use quorate_policy::{
     intent::SignedIntent,
     payload::Attempt,
 };
-use quorate_proto::{channel::identity::RoleKind, v1};
+use quorate_proto::v1;
+use quorate_tls::identity::RoleKind;
 
 use super::{Api, Caller};
 

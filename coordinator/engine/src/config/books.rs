@@ -1,8 +1,8 @@
 //! The table `[books]`: the watcher and the book whose pages are stored.
 
 use quorate_coordinator_store::store::books::BookChoice;
+use quorate_host::settings::Reader;
 use quorate_policy::id::MachineId;
-use quorate_proto::settings::Reader;
 
 const TABLE: &str = "books";
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_host::settings::Reader;
 use quorate_policy::chain::Chain;
-use quorate_proto::settings::Reader;
 
 use super::Config;
 

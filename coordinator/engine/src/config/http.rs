@@ -8,8 +8,8 @@ use std::{
 
 use hyper::http::uri::Authority;
 use ipnet::IpNet;
+use quorate_host::settings::Reader;
 use quorate_policy::codec::is_identifier;
-use quorate_proto::settings::Reader;
 
 use super::{count, millis, read_listen};
 

@@ -7,10 +7,8 @@
 //! The queue is in memory and serves liveness only. Every evaluation of a transfer replaces its
 //! entry, so a restarted coordinator rebuilds it, and one that shares a database catches up.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
 
 use quorate_coordinator_store::store::RequestId;
 use quorate_policy::{amount::Amount, limit_counter::LimitCounter};
@@ -44,7 +42,7 @@ impl QueueState {
 
 impl BudgetQueue {
     fn state(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Returns the total on a counter, without the charge of the transfer `except`.

@@ -5,11 +5,11 @@ use std::{io, sync::Arc, time::Duration};
 use quorate_audit::{Kind, LogKey, Trust};
 use quorate_coordinator_store::store::Store;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::channel::{
+use quorate_service::record::{OpenError, Recorder, Start, coordinator_seed};
+use quorate_tls::{
     config::read_leaf,
     event::{ConfigSection, Event},
 };
-use quorate_service::record::{OpenError, Recorder, Start, coordinator_seed};
 use tokio::sync::{
     Mutex,
     broadcast::{self, error::RecvError},

@@ -1,11 +1,9 @@
 //! The timer queue. `Governance` and `Requests` add deadlines; `Requests` acts on them.
 
+use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
@@ -44,7 +42,7 @@ impl Deadlines {
     /// Adds a deadline, and wakes the waiting task if it is now the earliest.
     pub(super) fn add(&self, at_ms: u64, wake: Wake) {
         let first = {
-            let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut table = self.table.lock();
             table.insert((at_ms, wake));
             table.first() == Some(&(at_ms, wake))
         };
@@ -60,7 +58,7 @@ impl Deadlines {
 
     /// Removes and returns a deadline that is due, or returns the time until the next one.
     pub(super) fn due(&self, now_ms: u64) -> Result<Wake, Duration> {
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.table.lock();
 
         // A pause that began while the clock was ahead would last as long as the step, so all work
         // is done now. Its deadlines stay, since some are dates, except the one that renews itself.

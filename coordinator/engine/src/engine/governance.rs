@@ -49,7 +49,7 @@ pub(crate) struct Governance {
     /// Held during a round of voting. Take it before `admin`.
     voting: tokio::sync::Mutex<voting::Exchanges>,
     /// The version that each voter held in the last round.
-    held_by_voters: std::sync::Mutex<voting::HeldVersions>,
+    held_by_voters: parking_lot::Mutex<voting::HeldVersions>,
     /// Serialises changes to the policy, freezes and keys.
     admin: tokio::sync::Mutex<()>,
 }
@@ -78,7 +78,7 @@ impl Governance {
             replication: replication::SharedReplicationState::default(),
             addition_sizes: proposals::AdditionSizes::default(),
             voting: tokio::sync::Mutex::default(),
-            held_by_voters: std::sync::Mutex::default(),
+            held_by_voters: parking_lot::Mutex::default(),
             admin: tokio::sync::Mutex::default(),
         })
     }

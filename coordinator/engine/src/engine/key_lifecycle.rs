@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use quorate_coordinator_store::store::{Store, StoreError};
+use quorate_host::evidence_files::EvidenceFiles;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{evidence_files::EvidenceFiles, v1};
+use quorate_proto::v1;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::metrics::SCHEMES;

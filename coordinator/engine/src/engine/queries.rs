@@ -1,6 +1,7 @@
 //! Lists, search and retention of stored requests and events.
 
-use std::sync::{Arc, Mutex, atomic::AtomicU64};
+use parking_lot::Mutex;
+use std::sync::{Arc, atomic::AtomicU64};
 
 use quorate_coordinator_store::{
     failure::from_store,

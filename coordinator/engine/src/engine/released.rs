@@ -1,9 +1,10 @@
 //! Recently released requests. `Requests` adds them, so that `Audit` need not read each one back
 //! from the store to log its events. A released request no longer changes.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use prost::Message as _;
@@ -28,7 +29,7 @@ pub(super) struct ReleasedRequests(Mutex<Table>);
 
 impl ReleasedRequests {
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Adds a request whose release is durable, unless it is large.

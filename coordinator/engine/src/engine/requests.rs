@@ -4,10 +4,11 @@
 //! node's answer or a deadline. The table of live requests is never locked across an await, and at
 //! most one task signs a request.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Instant,
@@ -307,7 +308,7 @@ impl Requests {
     }
 
     fn live(&self) -> MutexGuard<'_, BTreeMap<RequestId, LiveRequest>> {
-        self.live.lock().unwrap_or_else(PoisonError::into_inner)
+        self.live.lock()
     }
 
     fn live_ids(&self) -> Vec<RequestId> {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::store::Store;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::channel::event::Event;
 use quorate_service::metrics::Exporter;
+use quorate_tls::event::Event;
 use tokio::sync::{broadcast, mpsc};
 use tokio_util::sync::CancellationToken;
 

@@ -12,10 +12,8 @@ use governor::{
     clock::{Clock as _, DefaultClock},
     state::keyed::HashMapStateStore,
 };
-use quorate_proto::{
-    channel::identity::SpkiPin,
-    v1::{Failure, FailureCode},
-};
+use quorate_proto::v1::{Failure, FailureCode};
+use quorate_tls::identity::SpkiPin;
 
 /// Number of calls between removals of idle callers.
 const SWEEP_EVERY: usize = 4_096;

@@ -4,10 +4,11 @@
 //! encoding until its last byte is sent, against the caller's certificate, over all of its
 //! connections.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 
@@ -15,10 +16,10 @@ use futures_util::future::{self, BoxFuture, FutureExt as _};
 use http_body::Frame;
 use prost::bytes::Bytes;
 use quorate_proto::{
-    channel::identity::{Peer, RoleKind},
     limits::ANSWER,
     v1::{Failure, FailureCode},
 };
+use quorate_tls::identity::{Peer, RoleKind};
 use tonic::{
     Status,
     body::Body,
@@ -55,7 +56,7 @@ impl Unread {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 
     /// Returns the caller's unread bytes after adding `bytes`.

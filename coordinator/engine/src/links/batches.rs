@@ -4,9 +4,10 @@
 //! batches; then it joins the next one. Batches therefore grow with the load, and a lone payment
 //! waits for nothing.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -96,7 +97,7 @@ impl Drop for BatchHold<'_> {
 
 impl Batches {
     fn queue(&self) -> MutexGuard<'_, BatchQueue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 
     /// Queues a call and waits for its answer. The call times out in the queue too, so that a node

@@ -1,11 +1,12 @@
 //! One link: its outgoing queue, its pending calls, and the node's measured latency and status.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     fmt,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -241,12 +242,12 @@ impl Link {
 
     /// The node's latest status.
     pub(crate) fn status(&self) -> Option<Arc<v1::NodeStatus>> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.status.lock().clone()
     }
 
     /// The node's latest capacity; `None` before its first answer.
     pub(crate) fn capacity(&self) -> Option<SigningCapacity> {
-        *self.capacity.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.capacity.lock()
     }
 
     /// Queries and stores the node's capacity.
@@ -258,7 +259,7 @@ impl Link {
         let node_reply::Kind::Capacity(capacity) = self.query(query, deadline).await? else {
             return Err(CallError::WrongKind);
         };
-        *self.capacity.lock().unwrap_or_else(PoisonError::into_inner) = Some(capacity);
+        *self.capacity.lock() = Some(capacity);
         Ok(capacity)
     }
 
@@ -276,7 +277,7 @@ impl Link {
 
     /// Records that the node has acknowledged a sharing of a key.
     pub(crate) fn note_acknowledged(&self, key: &KeyId, sharing: &v1::Sharing) {
-        let mut acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut acknowledged = self.acknowledged.lock();
         let known = acknowledged.entry(*key).or_default();
         *known = (sharing.epoch, sharing.attempt).max(*known);
     }
@@ -286,20 +287,20 @@ impl Link {
     pub(crate) fn is_ahead_of_status(&self, key: &KeyId, sharing: (u32, u32)) -> bool {
         let reported =
             self.of_key(key, |state| state.sharing.as_ref().map(|it| (it.epoch, it.attempt)));
-        let acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        let acknowledged = self.acknowledged.lock();
         acknowledged.get(key) == Some(&sharing) && reported < Some(sharing)
     }
 
     /// Returns whether the node should be asked only if no other is left.
     pub(crate) fn is_deprioritised(&self) -> bool {
-        let until = *self.deprioritised_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = *self.deprioritised_until.lock();
         until.is_some_and(|until| Instant::now() < until)
     }
 
     /// Deprioritises the node for at least this long.
     pub(crate) fn deprioritise(&self, duration_ms: u64) {
         let end = Instant::now().checked_add(Duration::from_millis(duration_ms));
-        let mut until = self.deprioritised_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut until = self.deprioritised_until.lock();
         *until = end.max(*until);
     }
 
@@ -315,7 +316,7 @@ impl Link {
     }
 
     fn silence(&self) -> MutexGuard<'_, Silence> {
-        self.silence.lock().unwrap_or_else(PoisonError::into_inner)
+        self.silence.lock()
     }
 
     /// Ends the link.
@@ -332,7 +333,7 @@ impl Link {
     }
 
     fn table(&self) -> MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Answer>>> {
-        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
+        self.calls.lock()
     }
 
     /// Sends a frame that expects no answer.
@@ -523,7 +524,7 @@ impl Link {
         &self,
         calls: Vec<SigningCall>,
     ) -> Result<Vec<PendingCall<'_>>, CallError> {
-        let _alone = self.sending_batch.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.sending_batch.lock();
         let count = calls.len();
         let send = |(number, SigningCall { body, policy })| {
             let mut frame = self.frame_for(Call::Body(body));
@@ -549,7 +550,7 @@ impl Link {
     /// Stores a status that the node sent.
     pub(crate) fn note_status(&self, mut status: v1::NodeStatus) {
         status.keys.sort_by(|one, other| one.key_id.cmp(&other.key_id));
-        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(status));
+        *self.status.lock() = Some(Arc::new(status));
     }
 
     /// Returns the node's current status if its digest shows that the stored one still holds.

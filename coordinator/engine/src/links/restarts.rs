@@ -1,8 +1,8 @@
 //! Tracks the nodes that have only just disconnected, and may be restarting.
 
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -24,7 +24,7 @@ impl Restarts {
     }
 
     pub(super) fn on_disconnected(&self, node: u16) {
-        let mut disconnected = self.disconnected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut disconnected = self.disconnected.lock();
         let pause = self.grace.saturating_mul(PERIODS_BETWEEN);
         if disconnected.get(&node).is_none_or(|last| last.elapsed() >= pause) {
             disconnected.insert(node, Instant::now());
@@ -33,7 +33,7 @@ impl Restarts {
 
     /// Returns whether an offline node is within its grace period.
     pub(super) fn is_awaited(&self, node: u16) -> bool {
-        let disconnected = self.disconnected.lock().unwrap_or_else(PoisonError::into_inner);
+        let disconnected = self.disconnected.lock();
         disconnected.get(&node).unwrap_or(&self.started).elapsed() < self.grace
     }
 }

@@ -4,12 +4,12 @@ use std::{net::SocketAddr, sync::Arc};
 
 use quorate_coordinator_store::log;
 use quorate_proto::{
-    channel::identity::{Peer, Role},
     frames::Answer,
     v1::{
         CoordinatorFrame, Failure, FailureCode, NodeFrame, node_frame, node_link_server::NodeLink,
     },
 };
+use quorate_tls::identity::{Peer, Role};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};

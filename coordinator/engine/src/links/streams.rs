@@ -5,18 +5,19 @@
 //! peer with only a node's certificate is therefore never called, and cannot replace the node's own
 //! stream.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use quorate_policy::context::SummaryVersion;
 use quorate_proto::{
-    channel::identity::{Peer, RoleKind},
     metadata::summary_version,
     v1::{Failure, FailureCode, ReadingAnswer, ReadingCall, node_reader_server::NodeReader},
 };
+use quorate_tls::identity::{Peer, RoleKind};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -80,7 +81,7 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
     }
 
     fn streams(&self) -> MutexGuard<'_, Table<C, A>> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
+        self.streams.lock()
     }
 
     /// Registers a node's stream. `what` names its content in error messages.

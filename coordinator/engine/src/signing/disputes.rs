@@ -5,9 +5,10 @@
 //! whose signatures were invalid [`FAILURES`] times is no longer used: one of its members cheats,
 //! and every failure may leak information to it.
 
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use quorate_coordinator_store::store::FailedSet;
@@ -60,7 +61,7 @@ pub(super) struct Exclusions {
 
 impl Disputes {
     fn with<T>(&self, work: impl FnOnce(&mut DisputeState) -> T) -> T {
-        work(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        work(&mut self.0.lock())
     }
 
     /// Records a node's accusation against a peer for the pair setup of this generation. Ignores

@@ -1,10 +1,8 @@
 //! Nodes that have signed a different transaction summary than the coordinator's. They are asked to
 //! sign last.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
 
 use crate::links::Link;
 
@@ -22,6 +20,6 @@ impl Dissenters {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u16, [u8; 16]>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

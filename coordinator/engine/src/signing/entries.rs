@@ -4,9 +4,10 @@
 //! out once; the nodes also enforce that an entry is opened only once. Signatures that find no
 //! entry are served in the order of their arrival.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -159,7 +160,7 @@ impl Drop for Waiter<'_> {
 
 impl Entries {
     fn lock(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 
     /// Returns the number of lists that a node has sent for a set.

@@ -1,8 +1,8 @@
 //! Prefetched nonce commitments, per key and node, for keys that are in use.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -67,20 +67,20 @@ pub(super) struct Pools {
 
 impl Pools {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(KeyId, u16), Pool>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+        self.all.lock()
     }
 
     /// Marks a key as in use.
     pub(super) fn want(&self, key: &Key) {
         let wanted = self.wanted.lock();
-        let mut wanted = wanted.unwrap_or_else(PoisonError::into_inner);
+        let mut wanted = wanted;
         wanted.insert(key.id(), Instant::now());
     }
 
     /// Returns whether a key was needed recently.
     fn is_wanted(&self, key: &Key) -> bool {
         let wanted = self.wanted.lock();
-        let wanted = wanted.unwrap_or_else(PoisonError::into_inner);
+        let wanted = wanted;
         let last = wanted.get(&key.id());
         last.is_some_and(|last| last.elapsed() < IN_USE)
     }

@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, PoisonError, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
 };
 
 use quorate_core::id::Purpose;
@@ -118,7 +118,7 @@ impl Signing {
     }
 
     pub(super) fn is_blamed(&self, index: u16) -> bool {
-        self.blamed.lock().unwrap_or_else(PoisonError::into_inner).contains(&index)
+        self.blamed.lock().contains(&index)
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod cursor;
 
+pub use quorate_formats::statement::{KindSum, PaymentReference};
 use std::sync::Arc;
 
 use prost::bytes::Bytes;
@@ -138,25 +139,6 @@ pub struct Statement {
     pub rows: RowList,
 }
 
-/// The sums of rows of one kind.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KindSum {
-    pub kind: RowKind,
-    pub rows: u64,
-    /// The sum of the positive amounts.
-    pub gains: SignedAmount,
-    /// The sum of the negative amounts.
-    pub losses: SignedAmount,
-}
-
-impl KindSum {
-    /// Returns the sum of all amounts.
-    #[must_use]
-    pub fn net(&self) -> SignedAmount {
-        self.gains.saturating_add(self.losses)
-    }
-}
-
 /// The conditions of a list of rows. All must hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RowFilter {
@@ -189,16 +171,6 @@ pub struct ListedRow {
     /// a row has those of its recipient, and a fee has none.
     pub references: Vec<PaymentReference>,
     pub position: RowPosition,
-}
-
-/// A transfer or raw request, as its initiator knows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PaymentReference {
-    pub id: RequestId,
-    pub is_transfer: bool,
-    /// The idempotency key.
-    pub reference: String,
-    pub note: String,
 }
 
 impl TransferStore {

@@ -1,10 +1,7 @@
 //! Runs store steps on any database, with one writer thread and a pool of read connections.
 
-use std::{
-    any::Any,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    thread::JoinHandle,
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{any::Any, sync::Arc, thread::JoinHandle};
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -217,7 +214,7 @@ impl Readers {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Box<dyn Database>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 
     fn take(&self) -> Result<Box<dyn Database>, StoreError> {

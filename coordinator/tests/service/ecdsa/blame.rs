@@ -35,7 +35,7 @@ fn say(evidence: Vec<u8>) -> NodeFrame {
 }
 
 fn shown(node: &Node) -> Vec<Vec<u8>> {
-    node.shown.lock().expect("lock").clone()
+    node.shown.lock().clone()
 }
 
 async fn wait_shown(node: &Node, count: usize) -> Vec<Vec<u8>> {
@@ -123,7 +123,7 @@ async fn evidence_from_a_node_is_verified_stored_once_and_sent_to_the_others() {
         let more = two_faced(committee, 2, session);
         nodes[2].say.send(say(more)).await.expect("open");
     }
-    wait_shown(&nodes[0], quorate_proto::evidence_files::PER_NODE).await;
+    wait_shown(&nodes[0], quorate_host::evidence_files::PER_NODE).await;
     // A node that sends only invalid evidence is eventually ignored.
     for number in 0..64 {
         nodes[0].say.send(say(vec![number; 8])).await.expect("open");
@@ -140,7 +140,7 @@ async fn evidence_from_a_node_is_verified_stored_once_and_sent_to_the_others() {
     drop(nodes);
     running.stop().await;
     let rows = cluster.store().evidence().await.expect("reads");
-    assert_eq!(rows.len(), quorate_proto::evidence_files::PER_NODE);
+    assert_eq!(rows.len(), quorate_host::evidence_files::PER_NODE);
     assert!(rows.iter().all(|row| row.node == 2));
 }
 

@@ -8,11 +8,9 @@ use quorate_policy::{
     intent::Intent,
     statement::{KeyRef, PolicyConsent, Retire, Retirement, Statement, Suspend, Unfreeze},
 };
-use quorate_proto::{
-    channel::identity::Role,
-    v1::{self, operator_client::OperatorClient},
-};
+use quorate_proto::v1::{self, operator_client::OperatorClient};
 use quorate_testkit::edit::EditText as _;
+use quorate_tls::identity::Role;
 use serde_json::{Value, json};
 
 use super::{MACHINE, Served, anonymous, call, serve, submission};

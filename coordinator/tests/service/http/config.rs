@@ -6,7 +6,7 @@ use coordinator::{
     Config,
     config::{FULL_EXAMPLE, Http},
 };
-use quorate_proto::channel::{config::now, identity::Role, web::check_certificate};
+use quorate_tls::{config::now, identity::Role, web::check_certificate};
 use rustls::pki_types::UnixTime;
 
 use crate::service::cluster::Cluster;

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_testkit::cluster::{cluster_id, now_ms};
-use quorate_proto::channel::{
+use quorate_tls::{
     config::{provider, read_leaf},
     identity::Role,
     pki::Validity,

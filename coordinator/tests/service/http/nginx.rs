@@ -9,8 +9,8 @@ use std::{
 };
 
 use quorate_cluster_testkit::cluster::reserve_port;
-use quorate_proto::channel::config::provider;
 use quorate_testkit::skip;
+use quorate_tls::config::provider;
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, pem::PemObject as _},

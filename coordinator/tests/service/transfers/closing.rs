@@ -12,7 +12,6 @@ use quorate_policy::{
 };
 use quorate_proto::{
     cause::Cause,
-    channel::identity::Role,
     frames::{Answer, Call},
     link::hello_digest,
     non_signing::NonSigningSubject,
@@ -22,6 +21,7 @@ use quorate_proto::{
     },
     versions::GREETING,
 };
+use quorate_tls::identity::Role;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 

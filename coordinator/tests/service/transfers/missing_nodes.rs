@@ -98,7 +98,7 @@ async fn silent_nodes_are_not_chosen_as_signers_so_the_quota_is_refunded() {
         node.play(Script::Keeps);
     }
     client.until(&transfer, "void", "nodes").await;
-    let is_refunded = |node: &Node| node.books.lock().expect("lock").total() == QuotaShare::ZERO;
+    let is_refunded = |node: &Node| node.books.lock().total() == QuotaShare::ZERO;
     eventually("the refund", || nodes.iter().all(is_refunded)).await;
 }
 
@@ -116,10 +116,7 @@ async fn a_transfer_that_fits_after_a_refund_waits_for_the_node_that_the_refund_
     client.approve(&cancelled.transfer_id).await;
     client.until(&cancelled, "approved", "coordinator").await;
     client.attempt(&cancelled, 0).await.expect("stored");
-    eventually("the reservation", || {
-        nodes[0].books.lock().expect("lock").total() > QuotaShare::ZERO
-    })
-    .await;
+    eventually("the reservation", || nodes[0].books.lock().total() > QuotaShare::ZERO).await;
     drop(nodes.pop());
     wait_connected(&cluster, &running, 2).await;
 

@@ -24,12 +24,10 @@ use super::{
     sign_in::{self, Answer},
     visit::{Outcome, Visit, json},
 };
-use crate::{
-    address_book::{
-        entry::{EntryFields, read_address, select_list},
-        import::read_entries,
-    },
-    http::{Problem, hexadecimal, input},
+use crate::http::{Problem, hexadecimal, input};
+use quorate_formats::address_book::{
+    entry::{EntryFields, read_address, select_list},
+    import::read_entries,
 };
 
 /// Maximum size of an imported file, in bytes. In base64 it fills the body of a call.

@@ -32,9 +32,10 @@ use super::{
     visit::{Outcome, Visit},
 };
 use crate::{
-    export::{CSV, file, heading, records, text},
+    export::{CSV, file},
     http::Problem,
 };
+use quorate_formats::spreadsheet::{heading, records, text};
 
 const COLUMNS: [&str; 35] = [
     "request",

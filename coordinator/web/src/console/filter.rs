@@ -19,10 +19,8 @@ use quorate_policy::{
 };
 
 use super::{text::Text, timeline::ListPosition};
-use crate::{
-    address_book::entry::search_text,
-    http::{Problem, input::Query},
-};
+use crate::http::{Problem, input::Query};
+use quorate_formats::address_book::entry::search_text;
 
 const FIELDS: [&str; 12] = [
     "text",

@@ -1,9 +1,7 @@
 //! Console sessions. They are kept in memory only, so users sign in again after a restart.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
 
 use quorate_policy::{
     document::{Clause, Document},
@@ -89,7 +87,7 @@ pub(super) fn csrf_token(session: &Name) -> String {
 }
 
 fn lock<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
-    table.lock().unwrap_or_else(PoisonError::into_inner)
+    table.lock()
 }
 
 impl Sessions {

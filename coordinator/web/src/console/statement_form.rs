@@ -8,10 +8,8 @@ use super::{
     filter::{self, FieldError, Fields},
     text::Text,
 };
-use crate::{
-    http::Problem,
-    statement::{Period, ScopeError, StatementScope},
-};
+use crate::http::Problem;
+use quorate_formats::statement::{Period, ScopeError, StatementScope};
 
 /// `balance` is `WALLET/ASSET`, and `child` the index of a deposit address.
 const FIELDS: [&str; 6] = ["balance", "child", "month", "from", "until", "after"];

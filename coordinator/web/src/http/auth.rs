@@ -1,7 +1,7 @@
 //! Authenticates API callers: by their token if there is one, otherwise by the connection's
 //! certificate.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use axum::{
     extract::Request,
@@ -67,7 +67,7 @@ fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authe
 
 fn by_certificate(connection: &Connection) -> Result<Authenticated, Problem> {
     let presented = connection.certificate.get().ok_or_else(unauthenticated)?;
-    let mut presented = presented.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut presented = presented.lock();
     let holder = presented.holder();
     let leaf = presented.admitted().map_err(|why| {
         let problem = refuse(format!("the certificate is no longer admitted: {why:?}"));

@@ -1,9 +1,10 @@
 //! Limits the total size of the request bodies in progress.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -38,7 +39,7 @@ impl Budget {
     }
 
     fn bodies(&self) -> MutexGuard<'_, BTreeMap<u64, (Account, usize)>> {
-        self.bodies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.bodies.lock()
     }
 }
 

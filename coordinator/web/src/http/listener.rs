@@ -1,12 +1,13 @@
 //! The coordinator's side of the shared listener: client certificates, accounts and limits.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
     io,
     net::IpAddr,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -21,7 +22,7 @@ use quorate_coordinator_engine::{
 };
 use quorate_coordinator_store::log;
 use quorate_net::http::{HttpService, Limits, Transport, reload_certificate, serve};
-use quorate_proto::channel::{
+use quorate_tls::{
     acceptor::Monitor,
     config::ConfigError,
     web::{Presented, WebAcceptor},
@@ -57,7 +58,7 @@ impl Connection {
 
     /// Returns the account of the latest call. A proxy uses one connection for many callers.
     pub(super) fn account(&self) -> MutexGuard<'_, Account> {
-        self.account.lock().unwrap_or_else(PoisonError::into_inner)
+        self.account.lock()
     }
 }
 

@@ -34,7 +34,7 @@ use super::{
 };
 use crate::{
     export::{self, RunningExports},
-    statement::stored::CsvFile,
+    statement::CsvFile,
 };
 
 pub(super) const HEALTH: &str = "/v1/health";

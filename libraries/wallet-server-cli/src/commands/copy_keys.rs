@@ -4,10 +4,9 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use quorate_file_guard::disk::{folder_of, sync_folder_of};
+use quorate_io::bounded;
 use quorate_keystore::write_private;
-use quorate_proto::bounded;
-use quorate_proto::disk::folder_of;
-use quorate_proto::settings::sync_folder_of;
 use serde_json::json;
 
 use crate::config::{Config, DEFAULT_FILE};

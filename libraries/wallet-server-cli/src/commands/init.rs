@@ -4,8 +4,8 @@ use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use quorate_file_guard::disk::folder_of;
 use quorate_keystore::write_private;
-use quorate_proto::disk::folder_of;
 use serde_json::json;
 
 use super::maintenance;

@@ -4,9 +4,8 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
+use quorate_file_guard::disk::{sync_folder_of, with_suffix};
 use quorate_keystore::create_private;
-use quorate_proto::disk::with_suffix;
-use quorate_proto::settings::sync_folder_of;
 use quorate_wallet_server::{Storage, ThawReport, WalletCount, copy_sqlite};
 use serde_json::json;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_proto::settings::Problem;
+use quorate_host::settings::Problem;
 use quorate_wallet_server::review::{AssetSettings, LimitSettings, ReviewSettings, Reviewer};
 use serde::Deserialize;
 use serde::de::IgnoredAny;

@@ -3,7 +3,7 @@
 //! A namespace belongs to one provider, because two providers can give one `sub` to different users.
 
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
-use quorate_service::outbound::proxy::Proxy;
+use quorate_http::proxy::Proxy;
 
 use super::Tables;
 use crate::issuer::IssuerSettings;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_service::outbound::Target;
+use quorate_http::Target;
 
 use super::Tables;
 use crate::webhook::WebhookSettings;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use quorate_audit::Kind;
-use quorate_proto::channel::event::{Closed, ConfigSection, Event, HandshakeRefusal};
+use quorate_tls::event::{Closed, ConfigSection, Event, HandshakeRefusal};
 
 use super::about_certificate;
 use crate::record::{Recorder, truncate};

@@ -5,7 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_proto::{disk::replace_private, settings::read_text};
+use quorate_file_guard::disk::replace_private;
+use quorate_host::settings::read_text;
 use zeroize::Zeroizing;
 
 use super::OpenError;
@@ -32,7 +33,7 @@ pub fn coordinator_seed(
     let mut seed = Zeroizing::new([0; 32]);
 
     if path.try_exists().map_err(|error| failed(&error))? {
-        crate::secrets::check_own_secret(&path).map_err(OpenError::Key)?;
+        quorate_host::secrets::check_own_secret(&path).map_err(OpenError::Key)?;
         let text = Zeroizing::new(read_text(&path).map_err(|problem| failed(&problem.message))?);
         hex::decode_to_slice(text.trim(), &mut *seed).map_err(|_| {
             failed(&"not 64 hexadecimal digits; put the file back as it was, or set it aside together with the log")

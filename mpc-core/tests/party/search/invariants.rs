@@ -78,7 +78,6 @@ impl Checker {
         states
     }
 
-    #[expect(clippy::print_stdout, reason = "the counts show the extent of the search")]
     pub(super) fn report(&self, bounds: &str) {
         let Self { runner, outcomes, cuts, seen, .. } = self;
         let (runs, states, [kept, released]) =

@@ -6,11 +6,12 @@
 //! closes the sessions of all its tokens and must not overlap a call, so they share the thread. A
 //! hanging token therefore blocks the others of its module.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     path::PathBuf,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         mpsc::{SyncSender, sync_channel},
     },
     time::Instant,
@@ -39,7 +40,7 @@ struct Worker {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 /// Returns the worker of a token's module, and starts its thread on first use.

@@ -25,7 +25,7 @@ use cryptoki::{
     slot::TokenInfo,
     types::AuthPin,
 };
-use quorate_proto::settings::sync_folder_of;
+use quorate_file_guard::disk::sync_folder_of;
 use sha2::{Digest as _, Sha256};
 
 use super::Token;

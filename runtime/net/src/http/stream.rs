@@ -1,9 +1,10 @@
 //! A connection that times out if the peer does not finish its headers or read its responses.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     io::{self, IoSlice},
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 
@@ -34,7 +35,7 @@ pub(super) struct Calls(Arc<Mutex<Phase>>);
 
 impl Calls {
     fn phase(&self) -> MutexGuard<'_, Phase> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Reports that a call's headers are complete.

@@ -1,11 +1,7 @@
 //! A blocking connection on which every call has a deadline.
 
-use std::{
-    fmt,
-    future::poll_fn,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{fmt, future::poll_fn, sync::Arc, time::Duration};
 
 use futures_util::FutureExt as _;
 use tokio::{

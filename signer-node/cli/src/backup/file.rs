@@ -17,8 +17,8 @@ use quorate_core::{
     identity::{ExchangeKey, IdentityKey, IdentityPublic},
     keys::{KeyShare, PublicKeyPackage},
 };
+use quorate_io::text;
 use quorate_policy::{cluster::ClusterFile, time};
-use quorate_proto::text;
 use quorate_signer_node::backup::{Held, Secrets};
 use rand_core::UnwrapErr;
 use serde::Deserialize;

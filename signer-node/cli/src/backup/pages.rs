@@ -16,7 +16,7 @@ use quorate_core::{
     backup::{self, PartsError, RecoveryPart},
     identity::ExchangeKey,
 };
-use quorate_proto::text;
+use quorate_io::text;
 use zeroize::Zeroizing;
 
 use super::{Problem, words};

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_core::identity::ExchangeKey;
-use quorate_proto::{bounded, text};
-use quorate_service::secrets::{SecretOwner, check_secret};
+use quorate_host::secrets::{SecretOwner, check_secret};
+use quorate_io::{bounded, text};
 use quorate_signer_node::seal::{Effort, Owner, SealError, Secret, unwrap_key, wrap_key};
 use serde::Deserialize;
 use zeroize::{Zeroize as _, Zeroizing};
@@ -48,7 +48,8 @@ pub fn write(path: &Path, key: &ExchangeKey, passphrase: Option<&Path>) -> Resul
             Zeroizing::new(format!("secret = \"{}\"\n", *Zeroizing::new(hex::encode(&bytes[..]))))
         }
         Some(file) => {
-            let passphrase = text::canonical_passphrase(&read_passphrase(file)?);
+            let passphrase =
+                quorate_host::passphrase::canonical_passphrase(&read_passphrase(file)?);
             if passphrase.is_empty() {
                 return Err(Fail::invalid(format_args!("{} holds no passphrase", file.display())));
             }
@@ -84,7 +85,7 @@ fn read_passphrase(path: &Path) -> Result<Zeroizing<Vec<u8>>, Fail> {
 /// The file cannot be read, or is not a recovery key; [`Problem::WrongPassphrase`],
 /// [`Problem::PassphraseMissing`].
 pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail> {
-    quorate_proto::settings::check_secret_file(path).map_err(Fail::invalid)?;
+    quorate_host::settings::check_secret_file(path).map_err(Fail::invalid)?;
     let text = bounded::read_text(path, disk::KEY_FILE);
     let text = Zeroizing::new(text.map_err(|e| Fail::read(path, &e))?);
 

@@ -185,7 +185,7 @@ impl Taken {
 /// Reads a backup. An oversized file is malformed, so that it does not hide the valid ones.
 pub(super) fn read(path: &Path) -> Result<Result<BackupFile, Problem>, Fail> {
     let max_bytes = u64::try_from(super::file::MAX_FILE).unwrap_or(u64::MAX);
-    match quorate_proto::bounded::read(path, max_bytes) {
+    match quorate_io::bounded::read(path, max_bytes) {
         Ok(bytes) => Ok(BackupFile::parse_saved(&bytes)),
         Err(error) if error.kind() == std::io::ErrorKind::FileTooLarge => {
             Ok(Err(Problem::Malformed(format!("the file is too large: {error}"))))

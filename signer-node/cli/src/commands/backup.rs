@@ -301,7 +301,7 @@ pub(super) async fn restore(
         return Err(Fail::new(Exit::Usage, "no backup was given"));
     };
 
-    let now_ms = quorate_proto::clock::wall_ms().map_err(Fail::failed)?;
+    let now_ms = quorate_clock::wall_ms().map_err(Fail::failed)?;
     let found = records::find_own(output, &args.files, &cluster, config.index, now_ms);
     let (records_file, history) = found.unzip();
     let history = history.unwrap_or_default();

@@ -3,11 +3,9 @@
 
 use std::{fmt::Display, net::SocketAddr, path::Path};
 
+use quorate_host::settings::{ConfigError, Problem};
+use quorate_io::text;
 use quorate_policy::{cluster::ClusterFile, document::Document};
-use quorate_proto::{
-    settings::{ConfigError, Problem},
-    text,
-};
 use quorate_signer_node::harden::Missing;
 use serde_json::json;
 

@@ -3,8 +3,8 @@
 //! A node stops trusting a clock that has jumped. Its operator can then *settle* the clock: confirm
 //! that the time is right, with a file that the node reads on its own host.
 
+use quorate_clock::ClockSample;
 use quorate_policy::time::format_utc;
-use quorate_proto::clock::ClockSample;
 use quorate_signer_node::{
     Config,
     clock::{Clock, Settlement},

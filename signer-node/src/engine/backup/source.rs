@@ -4,10 +4,11 @@
 //! for it.
 
 use core::fmt;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use quorate_audit::Kind;
@@ -199,11 +200,11 @@ impl BackupSource {
         let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
         let is_beside_store = device(&self.settings.folder) == device(&self.store);
         let verified = VerifiedBackups { shares, policy, checked: Some(checked), is_beside_store };
-        *self.verified.lock().unwrap_or_else(PoisonError::into_inner) = verified;
+        *self.verified.lock() = verified;
     }
 
     pub(super) fn verified(&self) -> VerifiedBackups {
-        self.verified.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.verified.lock().clone()
     }
 
     /// Sets the metric `backup_pending`.

@@ -17,8 +17,9 @@ mod permit;
 mod setups;
 mod statement_cache;
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use quorate_audit::Kind;
 use quorate_core::dkg::PairStatus;
@@ -322,11 +323,7 @@ impl Resharer {
             ));
         }
 
-        let statements = self
-            .statement_cache
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .read(&call.statements);
+        let statements = self.statement_cache.lock().read(&call.statements);
         let statements = statements.map_err(NodeRefusal::malformed)?;
         let key = request.key_id();
         let newcomer = {

@@ -24,6 +24,8 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_core::id::NodeId;
+use quorate_file_guard::disk::{replace_private, with_suffix};
+use quorate_io::bounded;
 use quorate_node_state::governance::batch::{decode_batch, evaluate_batch};
 use quorate_node_state::governance::decision::RecordSource;
 use quorate_node_state::governance::replication::{
@@ -32,11 +34,9 @@ use quorate_node_state::governance::replication::{
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::time::WallTime;
 use quorate_policy::records::{GovernanceAttestation, RecordError, RecordId, RecordSet, Role};
-use quorate_proto::bounded;
-use quorate_proto::channel::nested::MAX_MESSAGE;
 use quorate_proto::convert::records::{certificates, record_names};
-use quorate_proto::disk::{replace_private, with_suffix};
 use quorate_proto::v1::{Records, RecordsQuery};
+use quorate_tls::nested::MAX_MESSAGE;
 
 use super::GovernanceService;
 use crate::engine::dialer::Dialer;

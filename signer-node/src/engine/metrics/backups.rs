@@ -12,9 +12,9 @@ use std::path::Path;
 
 use quorate_core::id::KeyId;
 use quorate_core::keys::PublicKeyPackage;
+use quorate_file_guard::disk::{with_suffix, write_and_rename};
 use quorate_node_state::keyring::known_key::position_of;
 use quorate_node_state::time::WallTime;
-use quorate_proto::disk::{with_suffix, write_and_rename};
 use rustix::fs::{Mode, OFlags};
 
 /// Maximum file size in bytes: enough for far more keys than a node may have.

@@ -60,7 +60,7 @@ impl FailureFile {
         // Write zeros instead of extending the file: a hole would need disk space later.
         file.write_all(&vec![0; whole.saturating_sub(length)])?;
         file.sync_all()?;
-        quorate_proto::settings::sync_folder_of(&self.0)
+        quorate_file_guard::disk::sync_folder_of(&self.0)
     }
 
     /// Records a failure in the slot of the peer's number.

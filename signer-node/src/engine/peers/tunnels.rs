@@ -13,10 +13,10 @@ use std::time::Instant;
 
 use quorate_core::id::NodeId;
 use quorate_core::roster::Roster;
-use quorate_proto::channel::nested::{Fed, Tunnel, TunnelError, TunnelIdentity};
 use quorate_proto::limits::TUNNEL_DATA;
 use quorate_proto::v1;
 use quorate_proto::versions::Versions;
+use quorate_tls::nested::{Fed, Tunnel, TunnelError, TunnelIdentity};
 use tonic::codegen::Bytes;
 use zeroize::Zeroizing;
 

@@ -23,8 +23,8 @@ use quorate_policy::records::book::catch_up::{
     HistoryReport, ListedRecord, PolicyReport, RecordClass,
 };
 use quorate_policy::records::{Moment, RecordId, RecordSet};
-use quorate_proto::channel::nested::MAX_MESSAGE;
 use quorate_proto::v1;
+use quorate_tls::nested::MAX_MESSAGE;
 
 /// First byte of a message about a node's history.
 pub(crate) const HISTORY: u8 = 8;

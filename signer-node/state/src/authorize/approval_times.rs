@@ -10,12 +10,12 @@
 use core::slice;
 use std::collections::BTreeSet;
 
+use quorate_clock::Now;
 use quorate_policy::evaluate::approval_times::{
     has_approval_delay, time_key_of, verified_approval_keys,
 };
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::statement::SignedStatement;
-use quorate_proto::clock::Now;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::State;

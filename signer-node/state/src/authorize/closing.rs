@@ -12,6 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_clock::Now;
 use quorate_policy::evaluate::endings::approved_ending;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::{MAX_ROUNDS, PayloadKind, RetryIntent, RoundEnd, round_id};
@@ -20,7 +21,6 @@ use quorate_policy::statement::SignedStatement;
 use quorate_policy::transfers::closing::{ClosingCommitment, HolderQuorum, MAX_HOLDER_SETS};
 use quorate_policy::transfers::rounds::{UnsignedRound, observations_end_round};
 use quorate_proto::cause::Cause;
-use quorate_proto::clock::Now;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::v1::{FailureCode, KeyRecord};
 

@@ -12,12 +12,12 @@
 
 use std::collections::BTreeSet;
 
+use quorate_clock::Now;
 use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::intent::Intent;
 use quorate_policy::transfers::rounds::UnsignedRound;
 use quorate_proto::cause::Cause;
-use quorate_proto::clock::Now;
 use quorate_proto::link::NonSigningCommitment;
 use quorate_proto::non_signing::{NonSigningSubject, signer_of};
 use quorate_proto::v1::{self, FailureCode};

@@ -8,10 +8,10 @@
 use std::collections::BTreeSet;
 
 use prost::bytes::Bytes;
+use quorate_clock::Now;
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::intent::SignedIntent;
-use quorate_proto::clock::Now;
 use quorate_proto::v1::{self, FailureCode};
 
 use crate::State;

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
+use quorate_clock::Now;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::evaluate::attempt::FirstSeen;
@@ -19,7 +20,6 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::payload::{Claim, RetryIntent, RoundEnd};
 use quorate_policy::statement::SignedStatement;
 use quorate_policy::transfers::initiator::embedded_intents;
-use quorate_proto::clock::Now;
 use quorate_proto::link::FirstSeenAcknowledgement;
 use quorate_proto::v1::FailureCode;
 

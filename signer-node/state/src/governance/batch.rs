@@ -12,13 +12,13 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use prost::bytes::Bytes;
+use quorate_clock::Now;
 use quorate_policy::document::address_book::record::RecordKind;
 use quorate_policy::records::certificate::Certificate;
 use quorate_policy::records::pages::AttestationSet;
 use quorate_policy::records::{
     Disagreement, GovernanceAttestation, GovernanceRecord, Moment, RecordId, RecordSet, Role,
 };
-use quorate_proto::clock::Now;
 use quorate_proto::convert::records::attestations;
 use quorate_proto::v1::Records;
 

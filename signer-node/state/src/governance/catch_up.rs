@@ -10,10 +10,10 @@
 
 use std::sync::Arc;
 
+use quorate_clock::Now;
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::digest::{self, Tag};
 use quorate_policy::records::{RecordId, RecordSet};
-use quorate_proto::clock::Now;
 use quorate_proto::v1::FailureCode;
 
 use super::Governance;

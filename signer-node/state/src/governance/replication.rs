@@ -9,13 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
+use quorate_clock::Now;
 use quorate_core::id::NodeId;
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::records::pages::AttestationSet;
 use quorate_policy::records::{
     Disagreement, GovernanceAttestation, Moment, RecordError, RecordId, RecordSet, Role,
 };
-use quorate_proto::clock::Now;
 use quorate_proto::v1::RecordsQuery;
 
 use super::Governance;

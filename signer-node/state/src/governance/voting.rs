@@ -6,10 +6,10 @@
 //! effect. A version is *due* once its delay has ended at this node, and a *tightening* only
 //! permits less. The `book` is the set of governance records that this node has accepted.
 
+use quorate_clock::Now;
 use quorate_policy::governance::Change;
 use quorate_policy::records::certificate::Certificate;
 use quorate_policy::records::{Moment, RecordId, RecordSet};
-use quorate_proto::clock::Now;
 use quorate_proto::v1::{Ballot, FailureCode};
 
 use super::decision::Decision;

@@ -15,9 +15,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_clock::Now;
 use quorate_core::id::{KeyId, NodeId, PartyIndex};
 use quorate_core::keys::PublicKeyPackage;
-use quorate_proto::clock::Now;
 use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
 

@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
+use quorate_clock::Now;
 use quorate_core::id::KeyId;
 use quorate_policy::governance::KeyOperation;
 use quorate_policy::governance::{self, MAX_STATEMENTS};
 use quorate_policy::records::{GovernanceRecord, Moment};
 use quorate_policy::statement::{Retirement, SignedStatement};
-use quorate_proto::clock::Now;
 use quorate_proto::convert::reshare::check_key;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::v1::{Failure, FailureCode};

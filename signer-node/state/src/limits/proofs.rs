@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
+use quorate_clock::Now;
 use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::Approved;
@@ -19,7 +20,6 @@ use quorate_policy::intent::SignedIntent;
 use quorate_policy::limit_counter::LimitCounter;
 use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::time::format_utc;
-use quorate_proto::clock::Now;
 use quorate_proto::link::{NonSigningCommitment, ReservationProof};
 use quorate_proto::v1::{FailureCode, Kept};
 

@@ -12,12 +12,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_clock::Now;
 use quorate_policy::chain::{Chain, implementation};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::payload::{Attempt, Claim, PayloadKind, RoundEnd};
 use quorate_policy::transfers::rounds;
 use quorate_proto::cause::Cause;
-use quorate_proto::clock::Now;
 use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
 

@@ -13,10 +13,10 @@
 //! that list its attempts, so that lookups by key find them all. An answer is *complete* if this
 //! node cannot have missed anything in it by joining late or by losing its store.
 
+use quorate_clock::Now;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::MAX_ROUNDS;
 use quorate_proto::cause::Cause;
-use quorate_proto::clock::Now;
 use quorate_proto::limits::COPY_PAGE_ENTRIES;
 use quorate_proto::v1::{CopyCursor, CopyPage, HistoryQuery, TransferHistory};
 use sha2::{Digest as _, Sha256};

@@ -12,8 +12,8 @@
 //! names        u8 1 | name of a binding 32   ->  value 32
 //! ```
 
+use quorate_clock::Now;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_proto::clock::Now;
 use sha2::{Digest as _, Sha256};
 
 use super::Requests;

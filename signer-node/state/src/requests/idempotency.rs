@@ -19,11 +19,11 @@
 use std::collections::BTreeSet;
 
 use prost::bytes::Bytes;
+use quorate_clock::Now;
 use quorate_core::id::NodeId;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::transfers::rounds::acknowledgement_quorum;
 use quorate_proto::cause::Cause;
-use quorate_proto::clock::Now;
 use quorate_proto::link::FirstSeenAcknowledgement;
 use quorate_proto::v1::FailureCode;
 

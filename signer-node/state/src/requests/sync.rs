@@ -24,8 +24,8 @@ pub mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_clock::Now;
 use quorate_core::id::NodeId;
-use quorate_proto::clock::Now;
 
 use self::wire::{KeyPage, KeyQuery};
 use super::Requests;

@@ -60,7 +60,7 @@ impl Cluster {
             // from the coordinator.
             self.hand_over(order).await;
         }
-        assert!(wait_for(all).await.is_some(), "no key: {:?}", self.progress.lock().unwrap());
+        assert!(wait_for(all).await.is_some(), "no key: {:?}", self.progress.lock());
         // A node activates its pair setups just after the key, and before it answers anything else.
         for node in 0..self.committee {
             let query = Call::StatusQuery(v1::StatusQuery {});

@@ -198,7 +198,7 @@ async fn evidence_is_verified_and_stored_in_a_file() {
     let verified = evidence::verify(&cluster.roster, proof).unwrap();
     assert_eq!(verified, (cluster.id(1), Fault::CommitmentMismatch));
     assert_eq!(cluster.pair(0, 2).status, "active");
-    let told = || cluster.evidence.lock().unwrap().pop();
+    let told = || cluster.evidence.lock().pop();
     assert_eq!(cluster.until(told).await, (0, proof.clone()));
 
     // The other nodes verify the evidence themselves.

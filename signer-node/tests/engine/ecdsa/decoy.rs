@@ -8,7 +8,7 @@ use quorate_core::id::PoolId;
 use quorate_core::identity::IdentityKey;
 use quorate_core::pair::PairRecord;
 use quorate_core::session::{Ready, Recipient};
-use quorate_proto::channel::nested::{Tunnel, TunnelIdentity};
+use quorate_tls::nested::{Tunnel, TunnelIdentity};
 use signer_node::engine::FRAME_VERSION;
 use signer_node::seal::{Kind, Label};
 
@@ -80,7 +80,7 @@ async fn say(cluster: &Cluster, identity: &IdentityKey, messages: &[Vec<u8>]) {
     let own = TunnelIdentity::from_seed(&identity.dangerous_to_seed()).unwrap();
     let theirs = *cluster.roster.get(&victim).unwrap().identity.as_bytes();
     let (inbox, mut incoming) = tokio::sync::mpsc::unbounded_channel();
-    *cluster.relay.lock().unwrap() = Box::new(move |piece| {
+    *cluster.relay.lock() = Box::new(move |piece| {
         if piece.from == victim.as_bytes().as_slice() && piece.to == me.as_bytes().as_slice() {
             let _gone = inbox.send(piece);
         }
@@ -146,7 +146,7 @@ async fn a17_no_decoy_takes_the_record_of_a_check_that_a_crash_interrupts() {
     assert_eq!(cluster.pair(VICTIM, 1).status, "poisoned");
 
     // Naming one of several stored checks would tell the peer that the earlier ones have passed.
-    let (_, alarm) = cluster.until(|| cluster.alarms.lock().unwrap().pop()).await;
+    let (_, alarm) = cluster.until(|| cluster.alarms.lock().pop()).await;
     assert_eq!(alarm.session, [0; 32].as_slice());
 }
 
@@ -186,7 +186,7 @@ async fn a19_a61_a_node_repeats_no_preprocessing_session_after_a_restart() {
     cluster.stop(CHEAT).await;
     say(&cluster, &identity, &messages).await;
 
-    let (_, alarm) = cluster.until(|| cluster.alarms.lock().unwrap().pop()).await;
+    let (_, alarm) = cluster.until(|| cluster.alarms.lock().pop()).await;
     assert_eq!(alarm.session, fresh_session.as_slice());
 }
 
@@ -218,5 +218,5 @@ async fn concurrent_runs_report_one_failed_check() {
     cluster.until(|| (cluster.pair(VICTIM, 1).status == "poisoned").then_some(())).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert_eq!(cluster.pair(VICTIM, 1).strikes, 1);
-    assert!(cluster.alarms.lock().unwrap().len() <= 1);
+    assert!(cluster.alarms.lock().len() <= 1);
 }

@@ -115,7 +115,7 @@ async fn a26_a_failed_check_poisons_the_pair_for_ever_and_kills_everything_that_
     // The other signature with that peer is dropped, although its messages are valid.
     let other = cluster.finish_entry(0, &entries[1], &opened[1]).await;
     assert_eq!(code(other), FailureCode::Stale);
-    let alarm = || cluster.alarms.lock().unwrap().pop();
+    let alarm = || cluster.alarms.lock().pop();
     let (alarmed, alarm) = cluster.until(alarm).await;
     assert_eq!((alarmed, alarm.peer, alarm.generation), (0, 2, 1));
     assert_eq!(alarm.session, entries[0]);
@@ -202,7 +202,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
     assert_eq!((pair.status.as_str(), pair.strikes), ("stopped", 0));
     assert_eq!((pair.why.as_str(), pair.at_ms), ("", 0));
     assert_eq!(code(cluster.ask_key(0, "again").await), FailureCode::Internal);
-    assert!(cluster.alarms.lock().unwrap().is_empty());
+    assert!(cluster.alarms.lock().is_empty());
     // It restarts repeatedly while the disk is full, and still remembers the failure.
     cluster.stop(0).await;
     drop(file);
@@ -218,7 +218,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
     // Once there is space, the failure is written, and only then reported.
     cluster.engine(0).tick().await.unwrap();
     let alarms = Arc::clone(&cluster.alarms);
-    let (alarmed, alarm) = cluster.until(|| alarms.lock().unwrap().pop()).await;
+    let (alarmed, alarm) = cluster.until(|| alarms.lock().pop()).await;
     assert_eq!((alarmed, alarm.peer), (0, 2));
     for _ in 0..2 {
         let pair = cluster.pair(0, 2);
@@ -315,7 +315,7 @@ async fn a19_no_relay_can_make_honest_nodes_ban_each_other() {
     let count = Arc::new(AtomicU64::new(0));
     let seen = Arc::clone(&count);
     let mut held: Option<v1::Tunnel> = None;
-    *cluster.relay.lock().unwrap() = Box::new(move |mut piece| {
+    *cluster.relay.lock() = Box::new(move |mut piece| {
         let number = seen.fetch_add(1, Ordering::SeqCst);
         match number % 23 {
             // Frames are corrupted, dropped, duplicated or reordered.
@@ -353,12 +353,12 @@ async fn a19_no_relay_can_make_honest_nodes_ban_each_other() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert!(count.load(Ordering::SeqCst) > 46, "the relay had its chances");
-    *cluster.relay.lock().unwrap() = Box::new(|piece| vec![piece]);
+    *cluster.relay.lock() = Box::new(|piece| vec![piece]);
     for node in 0..3 {
         let pairs = cluster.engine(node).status().pairs;
         assert!(pairs.iter().all(|pair| pair.status == "active" && pair.strikes == 0));
     }
-    assert!(cluster.alarms.lock().unwrap().is_empty());
+    assert!(cluster.alarms.lock().is_empty());
 }
 
 #[tokio::test]
@@ -505,7 +505,7 @@ async fn a30_an_old_backup_leads_to_new_setups_and_not_to_a_ban() {
         .await;
     assert_eq!(cluster.pair(1, 3).status, "active");
     let aborted = |count: usize| {
-        let progress = cluster.progress.lock().unwrap();
+        let progress = cluster.progress.lock();
         let stages = progress.iter().filter(|(_, update)| update.stage == "aborted");
         (stages.count() >= count).then_some(())
     };

@@ -114,7 +114,7 @@ async fn a18_only_an_order_signed_after_the_failure_renews_a_pair() {
         cluster.every_ecdsa_quorum_signs(&policy, &[0, 1, 2], 2).await;
         cluster.restart(0).await;
         // Its entries are gone; those of the other pairs are not announced again.
-        let mut pools = cluster.pools.lock().unwrap();
+        let mut pools = cluster.pools.lock();
         pools.retain(|(_, signers), _| !signers.contains(&1));
     }
     // The next failure is a failure of the new setup.

@@ -30,7 +30,7 @@ impl Cluster {
     /// Waits until a node has reported sending `count` votes.
     async fn votes_sent(&self, node: usize, count: usize) -> Vec<Bytes> {
         let told = || {
-            let said = self.reshares.lock().unwrap();
+            let said = self.reshares.lock();
             let votes = said.iter().filter(|(by, said)| *by == node && said.stage == "round3");
             let votes: Vec<_> = votes.map(|(_, said)| said.part.clone()).collect();
             (votes.len() == count).then_some(votes)

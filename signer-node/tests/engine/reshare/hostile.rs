@@ -233,7 +233,7 @@ async fn a_reshare_gives_no_node_two_keys_with_one_name() {
         cluster.begin(node, &approved).await.unwrap();
     }
     let failure = wait_for(|| {
-        let reports = cluster.reshares.lock().unwrap();
+        let reports = cluster.reshares.lock();
         let mut own = reports.iter().filter(|(node, _)| *node == 3);
         own.find_map(|(_, report)| report.failure.clone())
     });

@@ -1,9 +1,7 @@
 //! A node for unit tests. It has real blocks, checks no rules, and counts its calls.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::BTreeMap, sync::Arc};
 
 use ::bitcoin::{
     Amount, Block, Network, OutPoint, Transaction, TxIn, TxOut, Witness,
@@ -78,7 +76,7 @@ impl TestNode {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, NodeState> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 
     /// Counts the calls of a method or an action of `scantxoutset`; for `""`, all calls.

@@ -7,11 +7,8 @@ mod batch;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    ops::RangeInclusive,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{ops::RangeInclusive, time::Duration};
 
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use alloy_sol_types::SolCall as _;
@@ -74,7 +71,7 @@ impl EvmBalances {
     ) -> Result<Reading, RpcError> {
         let reading = self.read_in_parts(pairs, at).await;
         if matches!(&reading, Err(error) if error.class() == ErrorClass::Unavailable) {
-            *self.limit.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            *self.limit.lock() = None;
         }
         reading
     }
@@ -118,8 +115,7 @@ impl EvmBalances {
                     }
                 }
             };
-            *self.limit.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some((Instant::now(), limit.max(1)));
+            *self.limit.lock() = Some((Instant::now(), limit.max(1)));
         }
 
         let [low, high] = [heights.iter().min(), heights.iter().max()];
@@ -156,7 +152,7 @@ impl EvmBalances {
 
     /// Returns whether a plain call gets an answer for a block that does not exist.
     async fn ignores_blocks(&self) -> Result<bool, RpcError> {
-        let known = *self.ignores_blocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = *self.ignores_blocks.lock();
         if let Some((_, ignores)) = known.filter(|(at, _)| at.elapsed() < LIMIT_LIFETIME) {
             return Ok(ignores);
         }
@@ -173,13 +169,12 @@ impl EvmBalances {
                 Err(error) => return Err(error),
             }
         }
-        *self.ignores_blocks.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some((Instant::now(), ignores));
+        *self.ignores_blocks.lock() = Some((Instant::now(), ignores));
         Ok(ignores)
     }
 
     fn limit(&self) -> usize {
-        let limit = *self.limit.lock().unwrap_or_else(PoisonError::into_inner);
+        let limit = *self.limit.lock();
         limit.filter(|(at, _)| at.elapsed() < LIMIT_LIFETIME).map_or(MAX_BALANCES, |(_, it)| it)
     }
 

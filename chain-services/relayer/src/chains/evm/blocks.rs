@@ -6,11 +6,8 @@ mod receipts;
 mod tests;
 mod unreadable;
 
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeSet, time::Duration};
 
 use alloy_consensus::TxEnvelope;
 use alloy_primitives::{Address, B256, Bloom, Bytes, U64, U256};
@@ -275,7 +272,7 @@ impl EvmBlocks {
     /// Returns a recent final block. A failure is ignored, because outflows must be found on a
     /// chain without finality too.
     async fn finalized(&self) -> (u64, B256) {
-        let state = || self.finality.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = || self.finality.lock();
         let (mut block, skips) = *state();
         if skips == 0
             && let Ok(it) = header(&self.endpoint, BlockNumberOrTag::Finalized).await

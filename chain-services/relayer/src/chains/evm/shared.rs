@@ -3,10 +3,11 @@
 //! A block is final only if a quorum gives its hash for a final height. The earlier check for reorgs
 //! only lets a removed transaction be sent again sooner.
 
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError, Weak,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -115,7 +116,7 @@ impl SharedChain {
             Ok((market, fees))
         };
         let (mut market, extra_fees) = self.cache.prices.get(self.poll_interval, read).await?;
-        let since = *self.cache.legacy_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let since = *self.cache.legacy_since.lock();
         if since.is_some_and(|it| it.elapsed() < LEGACY_LIFETIME) {
             market = Market { base_fee: None, tip: market.price() };
         }
@@ -124,8 +125,7 @@ impl SharedChain {
 
     /// Notes that the chain rejects EIP-1559 transactions although its blocks have a base fee.
     pub(super) fn note_legacy_only(&self) {
-        *self.cache.legacy_since.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(Instant::now());
+        *self.cache.legacy_since.lock() = Some(Instant::now());
     }
 
     /// Returns the interval of the calls for finality and for reorgs. With the head, that makes two
@@ -144,7 +144,7 @@ impl SharedChain {
     }
 
     pub(super) fn track(&self, height: u64, hash: B256) -> Arc<TrackedBlock> {
-        let mut blocks = self.cache.blocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut blocks = self.cache.blocks.lock();
         let known = blocks.get(&(height, hash)).and_then(Weak::upgrade);
         // A second reorg can bring a block back.
         known.filter(|it| it.outcome() != Some(BlockOutcome::Replaced)).unwrap_or_else(|| {
@@ -174,7 +174,7 @@ impl SharedChain {
 
     /// Returns the tracked blocks without an outcome, oldest first.
     fn open_blocks(&self) -> Vec<Arc<TrackedBlock>> {
-        let mut blocks = self.cache.blocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut blocks = self.cache.blocks.lock();
         blocks.retain(|_, block| block.strong_count() > 0);
         blocks.values().filter_map(Weak::upgrade).filter(|it| it.outcome().is_none()).collect()
     }

@@ -5,9 +5,9 @@ mod calls;
 #[cfg(test)]
 mod tests;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -233,7 +233,7 @@ impl TraceReader {
     }
 
     fn states(&self) -> MutexGuard<'_, HashMap<Source, SourceState>> {
-        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+        self.states.lock()
     }
 }
 

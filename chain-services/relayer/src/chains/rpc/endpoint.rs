@@ -1,13 +1,11 @@
 //! One RPC endpoint: its calls, identity check and back-off.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
+use quorate_http::CallError;
 use quorate_policy::chain::Chain;
-use quorate_service::outbound::CallError;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
 use tokio::time::Instant;
@@ -409,7 +407,7 @@ impl Endpoint {
     }
 
     fn health(&self) -> MutexGuard<'_, Health> {
-        self.shared.health.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.health.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{io::Write as _, time::Duration};
 
 use flate2::write::GzDecoder;
-use quorate_service::outbound::CallError;
+use quorate_http::CallError;
 use serde::Deserialize;
 use serde_json::{Value, value::RawValue};
 

@@ -4,8 +4,8 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
+use quorate_http::CallError;
 use quorate_policy::chain::Chain;
-use quorate_service::outbound::CallError;
 use serde_json::Value;
 
 use super::{Endpoint, Endpoints, IdentityCheck, reply::Reply, transport::Transport};

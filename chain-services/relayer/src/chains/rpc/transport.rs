@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use quorate_service::outbound::{
+use quorate_http::{
     CallError, Caller,
     large::{caller_with_limit, post_below},
 };

@@ -1,19 +1,20 @@
 //! The table `[endpoint.NAME]`. Its URL and header are secrets, so logs show only the name.
 
+use parking_lot::Mutex;
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
-use quorate_policy::chain::Chain;
-use quorate_proto::settings::Reader;
-use quorate_service::{
-    outbound::{
-        Target,
-        proxy::{Proxy, with_proxy},
-    },
+use quorate_host::{
     secrets::{read_basic_auth, read_secret_line},
+    settings::Reader,
 };
+use quorate_http::{
+    Target,
+    proxy::{Proxy, with_proxy},
+};
+use quorate_policy::chain::Chain;
 use zeroize::Zeroizing;
 
 use super::defaults::{ChainDefaults, MAX_CALLS_PER_SECOND};
@@ -109,13 +110,13 @@ impl EndpointSettings {
 
 impl Credentials {
     pub(crate) fn header(&self) -> Option<Arc<SecretHeader>> {
-        self.header.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.header.lock().clone()
     }
 
     /// Reads `basic_auth_file` again and returns the header. An unusable file changes nothing.
     pub(crate) fn reload(&self) -> Option<Arc<SecretHeader>> {
         if let Some(Ok(header)) = self.basic_auth_file.as_deref().map(basic_auth) {
-            *self.header.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(header));
+            *self.header.lock() = Some(Arc::new(header));
         }
         self.header()
     }

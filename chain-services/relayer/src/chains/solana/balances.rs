@@ -1,10 +1,8 @@
 //! Reads finalized balances from one endpoint. Tokens count only in the associated token account,
 //! because transfers spend no other.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, PoisonError},
-};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use quorate_policy::{
@@ -115,7 +113,7 @@ impl SolanaBalances {
 
     /// Looks up the mints that are not known yet.
     async fn programs(&self, pairs: &[(Address, Asset)]) -> Result<MintPrograms, RpcError> {
-        let known = || self.programs.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.programs.lock();
         let mints: BTreeSet<Address> = pairs.iter().filter_map(|it| token_address(it.1)).collect();
         let new: Vec<Address> = mints.into_iter().filter(|it| !known().contains_key(it)).collect();
         let (accounts, _) = node::accounts(&self.endpoint, &new, FINALIZED).await?;

@@ -4,10 +4,8 @@
 //! because token transfers appear nowhere else. The JSON is that of java-tron's
 //! `services/http/Util.java` and `GetTransactionInfoByBlockNumServlet.java`.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::HashMap;
 
 use alloy_primitives::B256;
 use quorate_policy::{
@@ -342,7 +340,7 @@ impl TronBlocks {
     }
 
     fn cache(&self) -> MutexGuard<'_, HeadCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 }
 

@@ -1,14 +1,9 @@
 //! A private SQLite file that one process has open, and that belongs to one service.
 
-use std::{
-    os::unix::fs::OpenOptionsExt as _,
-    path::Path,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{os::unix::fs::OpenOptionsExt as _, path::Path, sync::Arc, time::Duration};
 
-use quorate_file_guard::SqliteGuard;
-use quorate_proto::settings::sync_folder_of;
+use quorate_file_guard::{SqliteGuard, disk::sync_folder_of};
 use rusqlite::{Connection, Transaction};
 
 use super::{JournalError, storage};
@@ -84,10 +79,10 @@ impl Database {
         // for each query.
         let task: Box<dyn FnOnce() + Send> = Box::new(move || {
             let result = database.transact_blocking(work);
-            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
+            *slot.lock() = Some(result);
         });
         tokio::task::spawn_blocking(task).await.map_err(storage)?;
-        let result = output.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let result = output.lock().take();
         result.ok_or_else(|| storage("the transaction did not run"))?
     }
 
@@ -96,7 +91,7 @@ impl Database {
         &self,
         work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError>,
     ) -> Result<T, JournalError> {
-        let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connection = self.connection.lock();
         self.files.check_and_rescue(&connection)?;
 
         let tx = connection.transaction()?;

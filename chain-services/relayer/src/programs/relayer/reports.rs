@@ -1,12 +1,8 @@
 //! Sends the latest report of each transfer, balance and quote, in batches and until it is
 //! delivered.
 
-use std::{
-    collections::BTreeMap,
-    convert::Infallible,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
 use quorate_client::Error;
 use quorate_proto::v1::{self, Quote, RelayerReportAdditions};
@@ -131,7 +127,7 @@ impl ReportQueue {
     }
 
     fn pending(&self) -> MutexGuard<'_, Pending> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pending.lock()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_proto::settings::{Problem, Reader};
+use quorate_host::settings::{Problem, Reader};
 
 use super::finding::AnomalyRule;
 

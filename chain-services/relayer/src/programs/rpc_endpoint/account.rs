@@ -3,11 +3,8 @@
 //! A call keeps its nonce until another transaction has taken it, so that all transactions of one
 //! call exclude each other. A transaction is first broadcast only while its caller waits.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use quorate_client::{Error, Fix, RequestId, State, admin::Wallet};

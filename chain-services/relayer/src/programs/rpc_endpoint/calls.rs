@@ -7,10 +7,11 @@
 //! A call is in the journal from before its request is submitted until after its hash is written to
 //! a caller's socket. A crash can therefore merge two equal payments, but not repeat one.
 
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use quorate_proto::settings::sync_folder_of;
+use quorate_file_guard::disk::sync_folder_of;
 use rusqlite::{Row, params};
 
 use super::{signing::CallDigest, transaction::SignedTransaction};

@@ -1,21 +1,18 @@
 //! Submits requests under derived idempotency keys, so that a repeated call joins the first.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::BTreeMap, time::Duration};
 
 use quorate_client::{
     Client, Error, Fix, Order, Released, RequestId, State, Status,
     admin::Wallet,
     pay_once::{self, KeyConflict},
 };
+use quorate_clock::wall_ms;
 use quorate_policy::{
     digest::{Tag, hash},
     initiator::InitiatorKey,
 };
-use quorate_proto::clock::wall_ms;
 
 use super::{
     calls::REPEAT,
@@ -41,7 +38,7 @@ pub(super) fn call_digest(wallet: &Wallet, purpose: &str, fields: &[&[u8]]) -> C
 
 /// Locks a mutex whose value is valid after any panic.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 /// The error of a call that has waited in vain, for `request` if that is known.

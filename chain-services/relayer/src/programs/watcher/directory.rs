@@ -1,10 +1,11 @@
 //! The addresses and tokens that are watched. Once learnt they stay in the journal, so a
 //! coordinator cannot hide a wallet by omitting it later.
 
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, HashSet},
     ops::RangeInclusive,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -49,15 +50,15 @@ pub(super) struct Directories(Mutex<BTreeMap<Chain, Arc<Directory>>>);
 
 impl Directories {
     pub(super) fn get(&self, chain: Chain) -> Option<Arc<Directory>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&chain).cloned()
+        self.0.lock().get(&chain).cloned()
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Directory>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.0.lock().values().cloned().collect()
     }
 
     fn set(&self, directory: Directory) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.insert(directory.chain, Arc::new(directory));
     }
 }

@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
+use quorate_host::settings::Reader;
 use quorate_policy::{
     chain::{Address, Asset},
     id::WalletId,
 };
-use quorate_proto::settings::Reader;
 use quorate_service::record;
 
 const TABLE: &str = "watch";

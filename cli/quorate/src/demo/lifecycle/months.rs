@@ -1,7 +1,7 @@
 //! Simulates months passing between policy installation and the scenarios. Only in builds with
 //! debug assertions; `QUORATE_CLOCK_AHEAD` sets the duration.
 
-use quorate_proto::clock::ahead;
+use quorate_clock::ahead;
 
 use super::Report;
 use crate::{fail::Fail, local::LocalCluster};

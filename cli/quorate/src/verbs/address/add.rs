@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_coordinator::address_book::{
+use quorate_formats::address_book::{
     entry::{EntryFields, read_address, read_recipients},
     import::{LineNote, read_entries},
 };

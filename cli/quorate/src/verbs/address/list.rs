@@ -1,7 +1,7 @@
 //! `quorate address list`.
 
 use quorate_client::Client;
-use quorate_coordinator::address_book::{entry::search_text, import::write_entries};
+use quorate_formats::address_book::{entry::search_text, import::write_entries};
 use quorate_policy::records::addresses::EntryState;
 use quorate_policy::{records::addresses::MAX_BOOK_ENTRIES, time::format_utc};
 use quorate_proto::v1;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_coordinator::address_book::entry::{read_address, read_recipients};
+use quorate_formats::address_book::entry::{read_address, read_recipients};
 use quorate_node_cli::interrupt;
 use quorate_policy::{
     chain::{Address, Chain},

@@ -8,8 +8,8 @@ use std::{
 };
 
 use quorate_audit::{Cursor, Query, Reader, export::Format};
+use quorate_file_guard::disk::sync_folder_of;
 use quorate_node_cli::interrupt::{self, Unfinished};
-use quorate_proto::settings::sync_folder_of;
 use serde_json::{Value, json};
 
 use super::{

@@ -4,10 +4,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_client::Client;
-use quorate_coordinator::{
-    statement::{StatementLine, StatementScope},
-    store::{RequestId, books::PaymentReference},
-};
+use quorate_coordinator::store::{RequestId, books::PaymentReference};
+use quorate_formats::statement::{StatementLine, StatementScope};
 use quorate_proto::v1::{RowPayment, RowPaymentsQuery};
 
 use crate::fail::Fail;

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Write as _};
 
 use quorate_audit::export::printable;
 use quorate_client::books::{BooksError, Row};
-use quorate_coordinator::statement::ScopeError;
+use quorate_formats::statement::ScopeError;
 use quorate_policy::wallet_selector::WalletSelector;
 use serde_json::{Value, json};
 

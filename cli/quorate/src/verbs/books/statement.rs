@@ -5,7 +5,7 @@ use std::{
     io::{self, ErrorKind, Write},
 };
 
-use quorate_coordinator::statement::{
+use quorate_formats::statement::{
     AccountStatement, CsvEncoder, PeriodInput, StatementLine, StatementScope, StatementTally,
     Valuation, Zone, koinly_head, koinly_rows, without_inner_moves,
 };
@@ -108,7 +108,8 @@ async fn tally(
             "check the watcher and the coordinator; --allow-stale makes the statement from the pages that there are",
         ));
     }
-    tally.finish(&source.policy, &end.chains, end.stale_since_ms).map_err(Fail::invalid)
+    let now_ms = quorate_node_cli::clock::now_ms()?;
+    tally.finish(&source.policy, &end.chains, end.stale_since_ms, now_ms).map_err(Fail::invalid)
 }
 
 fn read_prices(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_client::books::{ChainProgress, Row, RowKind, SignedAmount};
-use quorate_coordinator::statement::Unit;
+use quorate_formats::statement::Unit;
 use quorate_policy::time::format_utc;
 use serde_json::json;
 

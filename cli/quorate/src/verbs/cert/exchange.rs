@@ -4,10 +4,8 @@
 use std::{path::Path, time::Duration};
 
 use quorate_client::Client;
-use quorate_proto::{
-    channel::pki::Revocations,
-    v1::{CertificateBatch, RenewalsQuery},
-};
+use quorate_proto::v1::{CertificateBatch, RenewalsQuery};
+use quorate_tls::pki::Revocations;
 use serde_json::json;
 use tonic::{Response, Status};
 

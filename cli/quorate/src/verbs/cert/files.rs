@@ -7,15 +7,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_file_guard::disk::{folder_of, sync_folder_of, write_and_rename};
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::channel::{
+use quorate_tls::{
     config::{ConfigError, Credential, now},
     identity::{Leaf, Role, SpkiPin},
     pki::{Authority, Issued, Revocations},
-};
-use quorate_proto::{
-    disk::{folder_of, write_and_rename},
-    settings::sync_folder_of,
 };
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use zeroize::Zeroizing;
@@ -38,7 +35,7 @@ pub(crate) struct ClusterDir {
 fn replace(path: &Path, bytes: &[u8], secret: bool) -> Result<(), Fail> {
     let new = path.with_extension("new");
     let write = || {
-        let file = quorate_keystore::create_draft(&new)?;
+        let file = quorate_file_guard::disk::create_draft(&new)?;
         if !secret {
             file.set_permissions(fs::Permissions::from_mode(0o644))?;
         }

@@ -8,7 +8,7 @@
 use std::{fs, io::ErrorKind, os::unix::fs::DirBuilderExt as _, path::PathBuf};
 
 use quorate_policy::id::PrincipalId;
-use quorate_proto::channel::{
+use quorate_tls::{
     identity::Leaf,
     pki::{Issued, Validity},
 };
@@ -136,7 +136,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), Fail> {
 fn append(place: &ClusterDir, kind: &str, name: &str, text: &str) -> Result<(), Fail> {
     let (folder, record) = (register(place), record(place, kind, name));
     let made = fs::DirBuilder::new().recursive(true).mode(0o755).create(&folder);
-    made.and_then(|()| quorate_proto::settings::sync_folder_of(&folder))
+    made.and_then(|()| quorate_file_guard::disk::sync_folder_of(&folder))
         .map_err(|e| Fail::write(&folder, &e))?;
     let earlier =
         if record.exists() { bounded::read(&record, bounded::TLS_FILE)? } else { Vec::new() };

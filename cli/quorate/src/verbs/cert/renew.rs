@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_node_cli::interrupt;
 use quorate_policy::id::PrincipalId;
-use quorate_proto::channel::{
+use quorate_tls::{
     config::{Trust, now},
     identity::{Leaf, Role},
     pki::Revocations,

@@ -13,7 +13,7 @@ use std::{
 };
 
 use quorate_policy::cluster::{ClusterFile, MAX_COORDINATORS, NodeEntry};
-use quorate_proto::channel::{
+use quorate_tls::{
     identity::{Leaf, Role, Serial, SpkiPin},
     pki::{Authority, Issued, Validity},
 };

@@ -9,14 +9,12 @@ use std::{path::Path, time::Duration};
 
 use quorate_client::{Client, Options};
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{
-    channel::{
-        config::{self, Trust},
-        identity::{Leaf, Role, SpkiPin},
-        pki::Revocations,
-    },
+use quorate_proto::v1::{CertificateQuery, RenewalSlot};
+use quorate_tls::{
+    config::{self, Trust},
+    identity::{Leaf, Role, SpkiPin},
+    pki::Revocations,
     renewals::list_validity,
-    v1::{CertificateQuery, RenewalSlot},
 };
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use quorate_client::Client;
 use quorate_policy::installed::names::party_names;
-use quorate_proto::{channel::identity::common_name, v1::ClusterInfo};
+use quorate_proto::v1::ClusterInfo;
+use quorate_tls::identity::common_name;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
 use crate::{

@@ -71,7 +71,7 @@ pub(super) fn create_public_dir(path: &Path) -> io::Result<()> {
     }
     fs::create_dir_all(path)?;
     fs::set_permissions(path, Permissions::from_mode(0o755))?;
-    quorate_proto::settings::sync_folder_of(path)
+    quorate_file_guard::disk::sync_folder_of(path)
 }
 
 /// Creates a private directory that is removed when dropped. It replaces one that a crash has left.

@@ -5,8 +5,8 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
+use quorate_host::settings::{ConfigError, read_text};
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::settings::{ConfigError, read_text};
 use quorate_relayer::Config as RelayerConfig;
 use zeroize::Zeroizing;
 

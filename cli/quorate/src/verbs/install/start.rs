@@ -6,7 +6,8 @@ use std::{
     process::Command,
 };
 
-use quorate_proto::settings::{read_text, sync_folder_of};
+use quorate_file_guard::disk::sync_folder_of;
+use quorate_host::settings::read_text;
 
 use super::{SOURCE_FILE, copy, plan::Plan};
 use crate::{fail::Fail, output::printable};

@@ -1,6 +1,6 @@
 //! `quorate policy lint --prices`: compares a policy's ceiling prices with those of a price file.
 
-use quorate_coordinator::statement::decimal;
+use quorate_formats::statement::decimal;
 use quorate_policy::{
     amount::Amount,
     document::{Document, prices::BUDGET_DECIMALS},

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use quorate_http::Target;
 use quorate_policy::chain::Chain;
-use quorate_service::outbound::Target;
 use zeroize::Zeroizing;
 
 use crate::{

@@ -4,11 +4,12 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_http::Target;
 use quorate_policy::{
     credential::CredentialKey,
     id::{ClusterId, MachineId, PrincipalId},
 };
-use quorate_service::{outbound::Target, sinks::webhook::Key};
+use quorate_service::sinks::webhook::Key;
 use serde_json::{Value, json};
 use toml_edit::Value as TomlValue;
 

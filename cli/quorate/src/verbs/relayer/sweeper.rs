@@ -7,9 +7,9 @@ use std::{
 };
 
 use clap::FromArgMatches as _;
+use quorate_host::settings::{Problem, Reader};
 use quorate_node_cli::{args::RunArgs, config::ConfigFile, service, user::User};
 use quorate_policy::time::Period;
-use quorate_proto::settings::{Problem, Reader};
 use quorate_service::systemd::{self, Supervision};
 use toml_edit::Array;
 
@@ -56,7 +56,7 @@ pub(in crate::verbs) struct SweeperConfig {
 impl SweeperConfig {
     /// Returns whether a file is a sweeper's configuration.
     pub(super) fn is_at(path: &Path) -> bool {
-        let text = quorate_proto::settings::read_text(path);
+        let text = quorate_host::settings::read_text(path);
         text.is_ok_and(|text| Reader::new(&text).has_table(TABLE))
     }
 

@@ -14,7 +14,7 @@ use quorate_policy::{
     cluster::{ClusterFile, NodeEntry},
     credential::CredentialKey,
 };
-use quorate_proto::channel::{
+use quorate_tls::{
     config::{Trust, now},
     identity::{Leaf, Role, SpkiPin},
 };

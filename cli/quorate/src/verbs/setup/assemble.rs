@@ -13,7 +13,7 @@ use quorate_policy::{
     credential::CredentialKey,
     id::{ClusterId, CredentialId, PersonId},
 };
-use quorate_proto::channel::identity::Role;
+use quorate_tls::identity::Role;
 use serde_json::{Value, json};
 
 use crate::{

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::cluster::NodeEntry;
-use quorate_proto::channel::pki::Validity;
+use quorate_tls::pki::Validity;
 
 use super::assemble::{Quorums, founding_cluster};
 use crate::{

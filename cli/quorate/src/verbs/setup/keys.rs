@@ -12,7 +12,7 @@ use quorate_node_cli::{
     commands::init::{StoreKind, make_store},
 };
 use quorate_policy::credential::CredentialKey;
-use quorate_proto::channel::{identity::Role, pki::Validity};
+use quorate_tls::{identity::Role, pki::Validity};
 use serde_json::json;
 
 use crate::{

@@ -1,8 +1,9 @@
 //! A model of an exchange's backend, which credits deposits as the manual says.
 
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use quorate_client::books::RowKind;
@@ -100,7 +101,7 @@ impl WebhookReceiver {
         let shared = receiver.clone();
         stub.serve(move |request| {
             let event = serde_json::from_str(&request.body).expect("JSON");
-            shared.events.lock().expect("the lock").push(event);
+            shared.events.lock().push(event);
             async { Some(response(204, "", b"")) }
         });
         receiver
@@ -108,7 +109,7 @@ impl WebhookReceiver {
 
     /// Returns the data of the events of one type.
     pub(super) fn of(&self, event_type: &str) -> Vec<Value> {
-        let events = self.events.lock().expect("the lock");
+        let events = self.events.lock();
         events.iter().filter(|it| it["type"] == event_type).map(|it| it["data"].clone()).collect()
     }
 }

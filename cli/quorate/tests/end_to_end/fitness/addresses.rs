@@ -31,8 +31,8 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
     let coordinator = LyingCoordinator::start(&cluster).await;
     let serve = |document: &str, statements: usize| {
         let policy = PolicyInfo { document: document.to_owned().into(), ..real.clone() };
-        *coordinator.policy.lock().expect("a lock") = Some(policy);
-        *coordinator.lie.lock().expect("a lock") = Box::new(move |_, it| {
+        *coordinator.policy.lock() = Some(policy);
+        *coordinator.lie.lock() = Box::new(move |_, it| {
             it.truncate(statements);
             // A repeated statement counts once.
             it.extend_from_within(..);
@@ -110,7 +110,7 @@ async fn a_false_wallet_or_a_withheld_watched_range_gives_no_address() {
         real.list_wallets(ListWalletsQuery::default()).await.expect("the wallets").into_inner();
     list.wallets.retain(|wallet| wallet.id == "other");
     "hot".clone_into(&mut list.wallets[0].id);
-    *coordinator.wallets.lock().expect("a lock") = Some(list);
+    *coordinator.wallets.lock() = Some(list);
     let refused = run(root, show);
     assert!(!refused.status.success() && refused.stdout.is_empty(), "{refused:?}");
 }

@@ -39,8 +39,8 @@ async fn pins_and_wallets_need_the_confirmation_of_the_nodes() {
     let options = Options::beside(&root.join("lying.toml"), "client");
     for (served, statements) in [(forged, 3), (document, 1)] {
         let policy = PolicyInfo { document: served.into(), ..real.clone() };
-        *coordinator.policy.lock().expect("a lock") = Some(policy);
-        *coordinator.lie.lock().expect("a lock") = Box::new(move |_, all| all.truncate(statements));
+        *coordinator.policy.lock() = Some(policy);
+        *coordinator.lie.lock() = Box::new(move |_, all| all.truncate(statements));
 
         text_of(root, "wallet pins --out pins.json --cluster lying.toml", 6);
         assert_eq!(fs::read(root.join("pins.json")).expect("the pins"), file);

@@ -7,7 +7,7 @@ mod renewals;
 use std::{fs, path::PathBuf};
 
 use quorate_policy::{cluster::ClusterFile, id::ClusterId};
-use quorate_proto::channel::identity::{Leaf, Role};
+use quorate_tls::identity::{Leaf, Role};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, KeyPair, PKCS_ED25519,
     SanType,

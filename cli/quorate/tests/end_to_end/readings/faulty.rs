@@ -13,11 +13,6 @@ use quorate_policy::{
     statement::{PolicyConsent, Statement},
 };
 use quorate_proto::{
-    channel::{
-        config::Files,
-        dial::{Target, connect},
-        identity::SpkiPin,
-    },
     metadata::summary_version,
     v1::{
         self, coordinator_frame, node_frame::Body, node_link_client::NodeLinkClient,
@@ -29,6 +24,11 @@ use quorate_signer_node::{
     Config, Engine, clock,
     seal::{Kind, Label, Owner, Secret},
     store::Store,
+};
+use quorate_tls::{
+    config::Files,
+    dial::{Target, connect},
+    identity::SpkiPin,
 };
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_stream::wrappers::ReceiverStream;

@@ -6,13 +6,14 @@ mod evm;
 mod limits;
 mod withdrawals;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     process::Command,
-    sync::{Arc, LazyLock, Mutex, MutexGuard},
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
-use quorate_service::outbound::{
+use quorate_http::{
     Caller, Target,
     large::{caller_with_limit, post_below},
 };
@@ -164,7 +165,7 @@ impl Proxy {
     }
 
     fn state(&self) -> MutexGuard<'_, ProxyState> {
-        self.state.lock().expect("the lock")
+        self.state.lock()
     }
 
     /// Answers a call of Tron's API, or a JSON-RPC call if the path is empty.

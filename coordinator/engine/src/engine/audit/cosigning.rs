@@ -4,9 +4,9 @@
 //! The coordinator only relays signed texts. The state kept here is a cache that saves calls; a
 //! witness that holds a different checkpoint reports it.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -65,7 +65,7 @@ fn party(number: u16) -> Party {
 
 impl Rounds {
     fn logs(&self) -> MutexGuard<'_, BTreeMap<u16, LogState>> {
-        self.logs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.logs.lock()
     }
 
     /// Records a party's latest checkpoint. Rejects a checkpoint of another party's log: a node

@@ -1,11 +1,8 @@
 //! Collects the entries of all logs about one request, with inclusion proofs. The coordinator is
 //! not trusted for any of them.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_coordinator_store::{
@@ -34,7 +31,7 @@ pub(super) struct SearchSlots(Mutex<BTreeMap<u16, Arc<Semaphore>>>);
 
 impl SearchSlots {
     fn slots(&self, party: u16) -> Arc<Semaphore> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let new = || Arc::new(Semaphore::new(SLOTS_PER_PARTY));
         Arc::clone(all.entry(party).or_insert_with(new))
     }

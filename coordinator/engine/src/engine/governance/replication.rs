@@ -53,7 +53,7 @@ pub(super) struct ReplicationState {
     disagreements: BTreeMap<RecordId, Disagreement>,
 }
 
-pub(super) type SharedReplicationState = std::sync::Mutex<ReplicationState>;
+pub(super) type SharedReplicationState = parking_lot::Mutex<ReplicationState>;
 
 /// Returns the accepted records in the order of replication. Vetoed ones are left out: a node that
 /// received one without its veto might apply it.
@@ -75,8 +75,8 @@ pub(super) async fn give_records(link: &Link, records: v1::Records) -> Result<By
 }
 
 impl Governance {
-    fn replication(&self) -> std::sync::MutexGuard<'_, ReplicationState> {
-        self.replication.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    fn replication(&self) -> parking_lot::MutexGuard<'_, ReplicationState> {
+        self.replication.lock()
     }
 
     /// Periodically synchronises records with every connected node.

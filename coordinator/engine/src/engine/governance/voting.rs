@@ -9,7 +9,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -192,7 +192,7 @@ impl Governance {
         let held = ballots.iter().flatten().filter_map(|(link, ballot)| {
             Some((u32::from(link.index()), record_id(&ballot.version)?))
         });
-        *self.held_by_voters.lock().unwrap_or_else(PoisonError::into_inner) = held.collect();
+        *self.held_by_voters.lock() = held.collect();
 
         let base = record_id(&self.policy_state().hash)?;
         let holds_veto = self.held().is_some_and(|held| held.change == Change::Tighten);
@@ -311,7 +311,7 @@ impl Governance {
             |held: &HeldVersion| held.due_ms.saturating_add(OVERDUE_MS) < clock::now_ms();
         self.held().filter(|held| is_overdue(held) && theirs.pending_version > 0)?;
 
-        let held = self.held_by_voters.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let held = self.held_by_voters.lock().clone();
         let document = match held.get(&node) {
             Some(own) if held.values().all(|other| other == own) => format!(" (hash {own})"),
             Some(own) => format!(" (hash {own}; another node holds a different document)"),

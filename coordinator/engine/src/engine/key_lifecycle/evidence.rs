@@ -3,10 +3,8 @@
 //! Anyone with the roster can verify evidence, so its source does not matter. Invalid evidence
 //! counts only against the node that sent it; an accusation without proof is not evidence.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, PoisonError},
-};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
@@ -14,8 +12,8 @@ use quorate_coordinator_store::{
     store::{EvidenceRow, RequestId},
 };
 use quorate_core::evidence;
+use quorate_host::evidence_files::{EvidenceFiles, PER_NODE};
 use quorate_proto::{
-    evidence_files::{EvidenceFiles, PER_NODE},
     limits,
     v1::{self, coordinator_frame},
 };
@@ -52,7 +50,7 @@ impl EvidenceIndex {
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut SeenEvidence) -> T) -> T {
-        work(&mut self.known.lock().unwrap_or_else(PoisonError::into_inner))
+        work(&mut self.known.lock())
     }
 }
 

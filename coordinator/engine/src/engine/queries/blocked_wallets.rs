@@ -3,11 +3,7 @@
 //! Every cause is derived from the store and the policy, so all coordinators of a database agree on it. None
 //! affects the health checks, because another coordinator would not help.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use quorate_coordinator_store::{failure::from_store, log};
 use quorate_policy::{
@@ -118,13 +114,13 @@ impl Queries {
             }
         }
 
-        *self.blocked_wallets.lock().unwrap_or_else(PoisonError::into_inner) = blocked;
+        *self.blocked_wallets.lock() = blocked;
         Ok(())
     }
 
     /// Returns the blocked wallets, without waiting for the store.
     pub(crate) fn blocked_wallets(&self) -> Vec<v1::BlockedWallet> {
-        let blocked = self.blocked_wallets.lock().unwrap_or_else(PoisonError::into_inner);
+        let blocked = self.blocked_wallets.lock();
         let listed = blocked.iter().take(MAX_LISTED);
         let listed = listed.map(|((wallet, cause), message)| v1::BlockedWallet {
             wallet: wallet.to_string(),
@@ -137,7 +133,7 @@ impl Queries {
 
     pub(in crate::engine) fn report_blocked_wallets(&self, scrape: &mut Scrape) {
         let Ok(policy) = self.governance.policy() else { return };
-        let blocked = self.blocked_wallets.lock().unwrap_or_else(PoisonError::into_inner);
+        let blocked = self.blocked_wallets.lock();
         for wallet in policy.document().wallets().keys() {
             for cause in Cause::ALL {
                 let labels = [("wallet", wallet.as_str()), ("reason", cause.reason())];

@@ -6,17 +6,15 @@
 
 pub(super) mod answer;
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use quorate_coordinator_store::{
     log,
     state::State,
     store::{NewApproval, Record, RequestId, StoreError},
 };
+use quorate_http::Caller;
 use quorate_policy::{
     document::Gate,
     evaluate::Code,
@@ -25,10 +23,7 @@ use quorate_policy::{
     statement::MACHINE_CREDENTIAL,
 };
 use quorate_proto::{convert::wallet_keys::PackageKeys, v1};
-use quorate_service::{
-    metrics::{MetricDescriptor, Scrape, Tally},
-    outbound::Caller,
-};
+use quorate_service::metrics::{MetricDescriptor, Scrape, Tally};
 use tokio::sync::Semaphore;
 
 use super::Requests;
@@ -83,7 +78,7 @@ impl RiskGateClient {
     /// Registers a query. Returns whether it is the request's first and the deadline has not
     /// passed.
     fn begin(&self, id: RequestId, until_ms: u64, now_ms: u64) -> bool {
-        let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut asked = self.asked.lock();
         while asked.first().is_some_and(|(end_ms, _)| *end_ms <= now_ms) {
             asked.pop_first();
         }

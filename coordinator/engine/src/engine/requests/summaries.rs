@@ -1,9 +1,10 @@
 //! Collects the nodes' signed transaction summaries (`Readings` on the wire). They are fetched when
 //! a request is viewed or approved, never for a payment that needs no approval.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -59,7 +60,7 @@ struct RequestSummaries {
 
 impl RequestSummaries {
     fn given(&self) -> MutexGuard<'_, BTreeMap<u16, NodeSummary>> {
-        self.given.lock().unwrap_or_else(PoisonError::into_inner)
+        self.given.lock()
     }
 
     /// Returns whether the node's cached summary is still current.
@@ -79,7 +80,7 @@ pub(super) struct SummaryCache(Mutex<VecDeque<Arc<RequestSummaries>>>);
 
 impl SummaryCache {
     fn of(&self, intake: &Intake, policy: &Installed) -> Result<Arc<RequestSummaries>, Failure> {
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.0.lock();
         let is_it = |it: &&Arc<RequestSummaries>| it.id == intake.id && it.policy == *policy.hash();
         if let Some(summaries) = lock().iter().find(is_it) {
             return Ok(Arc::clone(summaries));

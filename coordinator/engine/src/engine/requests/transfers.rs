@@ -10,7 +10,7 @@
 //! send it to the nodes, and to *close* it is to collect their commitments never to sign it.
 
 use std::{
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -330,7 +330,7 @@ impl Requests {
     /// Evaluates the ready transfers of a wallet again, in the background. Otherwise the relayer
     /// would try each of them, and use up one of its limited rounds of attempts.
     fn reevaluate_wallet(self: &Arc<Self>, wallet: &str) {
-        let mut pauses = self.next_wallet_check.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pauses = self.next_wallet_check.lock();
         let now = Instant::now();
         pauses.retain(|_, end| *end > now);
         if pauses.contains_key(wallet) {

@@ -9,8 +9,8 @@ use std::{
     time::Duration,
 };
 
+use quorate_http::pem::{certificates, private_key};
 use quorate_net::postgres::{CallError, ConnectError, Connection, Connector, PemReader, TlsRules};
-use quorate_service::outbound::pem::{certificates, private_key};
 use tokio_postgres::SimpleQueryMessage;
 
 use super::{

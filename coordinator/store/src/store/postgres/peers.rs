@@ -3,10 +3,11 @@
 //! Its queries use unnamed statements, which work through a connection pooler also outside a
 //! transaction.
 
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     thread::JoinHandle,
@@ -98,7 +99,7 @@ impl Peers {
 impl Drop for Peers {
     fn drop(&mut self) {
         self.news.get_mut().close();
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.lock().take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
             log::error!("the thread that watches other coordinators panicked");
         }

@@ -1,10 +1,8 @@
 //! Tracks whether the store accepts writes, for health checks and metrics.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant},
 };
 
@@ -38,7 +36,7 @@ struct WriterState {
 
 impl WriteMonitor {
     fn state(&self) -> MutexGuard<'_, WriterState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Records that the writer has begun a transaction or finished a step.

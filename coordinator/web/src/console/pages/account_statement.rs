@@ -25,7 +25,10 @@ use crate::{
     },
     export::{CSV, file},
     http::Problem,
-    statement::{AccountStatement, Period, StatementLine, StatementScope, Warning, stored},
+    statement,
+};
+use quorate_formats::statement::{
+    AccountStatement, Period, StatementLine, StatementScope, Warning,
 };
 
 const ROWS: u32 = 100;
@@ -177,11 +180,11 @@ impl Page {
         let (calls, document) = (&visit.calls, visit.document());
         let list = match self.form.get("after") {
             "" => {
-                let (statement, list) = stored::first(calls, document, scope, ROWS).await?;
+                let (statement, list) = statement::first(calls, document, scope, ROWS).await?;
                 self.summary = Some(StatementSummary::new(self.t, document, &statement));
                 list
             }
-            cursor => stored::following(calls, document, scope, cursor, ROWS).await?,
+            cursor => statement::following(calls, document, scope, cursor, ROWS).await?,
         };
         self.lines = Some(list.lines.into_iter().map(|line| Line::new(visit, line)).collect());
         self.next = list.next;
@@ -245,7 +248,7 @@ pub(in crate::console) async fn csv(visit: Arc<Visit>) -> Outcome {
     let scope =
         StatementForm::read(visit.guest.uri.query())?.scope(visit.guest.t, visit.document())?;
     let turn = visit.guest.console.exports.take(visit.me.person.clone())?;
-    let csv = stored::csv(visit.calls.clone(), Arc::clone(&visit.policy), scope).await?;
+    let csv = statement::csv(visit.calls.clone(), Arc::clone(&visit.policy), scope).await?;
     let parts = csv.parts.map(move |part| {
         let _turn = &turn;
         visit.check_session().and(part).map_err(|problem| io::Error::other(problem.detail()))

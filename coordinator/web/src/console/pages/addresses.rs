@@ -12,7 +12,6 @@ use quorate_policy::{
 
 use super::inbox::Item;
 use crate::{
-    address_book::entry::search_text,
     console::{
         addresses::MAX_FILE,
         display::{self, Fact, Mark, Time, Tone},
@@ -22,6 +21,7 @@ use crate::{
     },
     http::{Problem, input::Query},
 };
+use quorate_formats::address_book::entry::search_text;
 
 const ROWS: usize = 25;
 

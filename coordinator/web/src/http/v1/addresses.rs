@@ -30,7 +30,7 @@ use super::{
     policies::{NodePolicy, SignedPolicy},
     present,
 };
-use crate::address_book::entry::{
+use quorate_formats::address_book::entry::{
     EntryFields, FieldError, check_bare, read_recipients, select_list,
 };
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::{Call, Form, Hex, ID, Parameter, Problem, Route, each, hexadecimal, requests::WALLET};
-use crate::statement::Unit;
+use quorate_formats::statement::Unit;
 
 const AFTER: Parameter = Parameter {
     name: "after",

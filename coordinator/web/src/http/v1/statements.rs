@@ -10,11 +10,10 @@ use super::{
 };
 use crate::{
     http::route::MAX_NUMBER,
-    statement::{
-        AccountStatement, Period, PeriodInput, ScopeError, StatementLine, StatementScope, Warning,
-        Zone,
-        stored::{self, CsvFile},
-    },
+    statement::{self, CsvFile},
+};
+use quorate_formats::statement::{
+    AccountStatement, Period, PeriodInput, ScopeError, StatementLine, StatementScope, Warning, Zone,
 };
 
 const WALLET: Parameter = Parameter {
@@ -277,9 +276,9 @@ async fn page(call: Call) -> Result<StatementPage, Problem> {
     let (calls, policy) = (&call.calls, installed.document());
     let scope = scope(&call, policy)?;
     let (summary, list) = match call.text(&CURSOR) {
-        Some(cursor) => (None, stored::following(calls, policy, &scope, cursor, limit).await?),
+        Some(cursor) => (None, statement::following(calls, policy, &scope, cursor, limit).await?),
         None => {
-            let (statement, list) = stored::first(calls, policy, &scope, limit).await?;
+            let (statement, list) = statement::first(calls, policy, &scope, limit).await?;
             (Some(statement.into()), list)
         }
     };
@@ -289,5 +288,5 @@ async fn page(call: Call) -> Result<StatementPage, Problem> {
 async fn file(call: Call) -> Result<CsvFile, Problem> {
     let policy = call.calls.active_policy()?;
     let scope = scope(&call, policy.document())?;
-    stored::csv(call.calls, policy, scope).await
+    statement::csv(call.calls, policy, scope).await
 }

@@ -12,6 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_clock::Now;
 use quorate_policy::amount::Amount;
 use quorate_policy::conflict::{self, ConflictKey, is_held};
 use quorate_policy::division::Divisor;
@@ -23,7 +24,6 @@ use quorate_policy::payload::PayloadKind;
 use quorate_policy::quota_holders::QuotaHolderHistory;
 use quorate_policy::quota_share::{MAX_DIVISOR, QuotaShare};
 use quorate_policy::time::format_utc;
-use quorate_proto::clock::Now;
 use sha2::{Digest as _, Sha256};
 
 use super::Ledger;

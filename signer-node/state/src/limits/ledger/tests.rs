@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use quorate_clock::Now;
 use quorate_core::id::{KeyId, NodeId};
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
@@ -12,7 +13,6 @@ use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, 
 use quorate_policy::quota_holders::QuotaHolderHistory;
 use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::time::Period;
-use quorate_proto::clock::Now;
 use quorate_proto::link::ReservationProof;
 
 use super::check::{LimitCheck, LimitRole};

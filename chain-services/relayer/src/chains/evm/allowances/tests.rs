@@ -1,4 +1,5 @@
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 
 use alloy_primitives::U64;
 use serde_json::Value;
@@ -32,8 +33,8 @@ impl Fixture {
         let answer = move |_: &str, params: &Value| {
             let range =
                 ["fromBlock", "toBlock"].map(|it| U64::deserialize(&params[0][it]).unwrap().to());
-            let answer = script(range, seen.lock().unwrap().len());
-            seen.lock().unwrap().push(range);
+            let answer = script(range, seen.lock().len());
+            seen.lock().push(range);
             answer
         };
         let wallet = (ChainAddress::Ethereum([1; 20]), [].as_slice());
@@ -49,7 +50,7 @@ impl Fixture {
         let request =
             ScanRequest { first, tokens: &self.tokens, deadline: None, progress: &|_, _| () };
         let result = self.scan.advance(&request, last).await;
-        let ranges = std::mem::take(&mut *self.ranges.lock().unwrap());
+        let ranges = std::mem::take(&mut *self.ranges.lock());
         result.map(|_| ranges)
     }
 

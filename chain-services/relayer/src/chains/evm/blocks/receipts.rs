@@ -11,9 +11,9 @@
 //! | all logs of the block | the bloom filter |
 //! | each transaction's receipt | every transaction, and the bloom filter |
 
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, hash_map::Entry},
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -355,7 +355,7 @@ impl ReceiptReader {
         &self,
         block: &FullBlock,
     ) -> Result<Option<Vec<Box<RawValue>>>, RpcError> {
-        let lock = || self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.state.lock();
         if lock().is_paused() || !self.uses_block_receipts {
             return Ok(None);
         }

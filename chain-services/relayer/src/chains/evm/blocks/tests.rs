@@ -57,7 +57,7 @@ impl Fixture {
         let calls = Arc::<Mutex<Vec<String>>>::default();
         let seen = Arc::clone(&calls);
         let script = move |method: &str, params: &Value| {
-            seen.lock().unwrap().push(method.to_owned());
+            seen.lock().push(method.to_owned());
             if method == RECEIPTS && !has_block_receipts {
                 return json!({"code": -32601});
             }
@@ -79,7 +79,7 @@ impl Fixture {
     }
 
     fn take_calls(&self) -> Vec<String> {
-        std::mem::take(&mut self.calls.lock().unwrap())
+        std::mem::take(&mut self.calls.lock())
     }
 
     /// Checks that the deposit is found under its released id, with these calls after the block's.
@@ -225,7 +225,7 @@ async fn logs_replace_receipts_that_fail_twice_for_one_block() {
         }
     };
     let fixture = Fixture::new(true, broken).await;
-    let count = || fixture.calls.lock().unwrap().iter().filter(|it| *it == RECEIPTS).count();
+    let count = || fixture.calls.lock().iter().filter(|it| *it == RECEIPTS).count();
     while fixture.movements().await.is_err() && count() <= 2 {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

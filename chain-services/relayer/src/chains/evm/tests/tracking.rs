@@ -1,6 +1,7 @@
 //! The calls that tracking needs, and its results after reorgs and without old state.
 
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 
 use alloy_primitives::{B256, U64};
 use quorate_policy::{amount::Amount, chain::Asset};
@@ -42,7 +43,7 @@ async fn modelled() -> (Account, Arc<Mutex<Model>>) {
     let model = Arc::new(Mutex::new(Model::default()));
     let served = Arc::clone(&model);
     let account = account(move |method, params| {
-        let mut model = served.lock().expect("the model");
+        let mut model = served.lock();
         model.calls.push(method.to_owned());
         match method {
             "eth_getTransactionCount" if params[1] == "pending" => Some(json!("0x4")),
@@ -63,7 +64,7 @@ async fn modelled() -> (Account, Arc<Mutex<Model>>) {
 
 /// Returns the number of calls whose method starts with `prefix`, and forgets all calls.
 fn take_calls(model: &Mutex<Model>, prefix: &str) -> usize {
-    model.lock().expect("the model").calls.drain(..).filter(|it| it.starts_with(prefix)).count()
+    model.lock().calls.drain(..).filter(|it| it.starts_with(prefix)).count()
 }
 
 #[tokio::test]
@@ -77,7 +78,7 @@ async fn a_mined_transfer_makes_no_calls_and_is_final_only_in_its_own_block() {
             plan_after(&mut *driver, &jobs, 0).await;
             assert_eq!(take_calls(&model, "eth_getTransaction"), calls);
         }
-        *model.lock().unwrap() = Model { final_height: 95, fork, calls: Vec::new() };
+        *model.lock() = Model { final_height: 95, fork, calls: Vec::new() };
         let progress = driver.inspect(&jobs).await.unwrap();
         assert_eq!(matches!(progress[0], Progress::Final(_)), fork.is_none());
     }
@@ -93,7 +94,7 @@ async fn the_newest_block_stands_for_all_and_a_later_one_hides_no_reorg() {
         chain.check_blocks().await.unwrap();
         assert_eq!(take_calls(&model, ""), calls);
     }
-    model.lock().unwrap().fork = Some(92);
+    model.lock().fork = Some(92);
     let later = chain.track(94, B256::ZERO);
     chain.check_blocks().await.unwrap();
     let replaced = Some(BlockOutcome::Replaced);
@@ -189,9 +190,7 @@ async fn a_failed_receipt_call_is_repeated_without_a_new_block() {
     let failures = Mutex::new(vec![json!({"code": -32000, "message": "internal error"}); 3]);
     let mut driver = driver(move |method, params| match method {
         "eth_getTransactionCount" => Some(json!("0x1")),
-        "eth_getTransactionReceipt" => {
-            failures.lock().unwrap().pop().or_else(|| Some(receipt(&params[0])))
-        }
+        "eth_getTransactionReceipt" => failures.lock().pop().or_else(|| Some(receipt(&params[0]))),
         _ => None,
     })
     .await;

@@ -84,7 +84,7 @@ fn reader(
     let calls = Arc::<Mutex<Vec<String>>>::default();
     let seen = Arc::clone(&calls);
     let (endpoint, _) = scripted_endpoint(move |method, _| {
-        seen.lock().unwrap().push(method.to_owned());
+        seen.lock().push(method.to_owned());
         let transaction =
             json!({"hash": TRANSACTION, "from": PAYER, "to": CONTRACT, "value": "0x1"});
         script(method).unwrap_or_else(|| match method {
@@ -119,7 +119,7 @@ async fn transfer_logs_replace_missing_methods_which_are_asked_once_an_hour() {
     for (pause, expected) in [(Duration::ZERO, 4), (Duration::ZERO, 2), (UNSUPPORTED_PAUSE, 4)] {
         tokio::time::advance(pause).await;
         assert_eq!(amounts(&reader).await, Ok(Some(vec![5.into()])));
-        assert_eq!(std::mem::take(&mut *calls.lock().unwrap()).len(), expected);
+        assert_eq!(std::mem::take(&mut *calls.lock()).len(), expected);
     }
 }
 

@@ -4,7 +4,7 @@ use std::{convert::Infallible, fs, os::unix::fs::PermissionsExt as _};
 
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
-use quorate_proto::settings::Reader;
+use quorate_host::settings::Reader;
 use serde_json::json;
 use tokio::net::TcpListener;
 

@@ -1,9 +1,7 @@
 //! Budgets, priorities and pauses, on a paused clock.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt as _, future::join_all};
 use serde_json::json;
@@ -24,7 +22,7 @@ fn serve(chain: &str, rates: &[u32], status: fn(usize, usize) -> u16) -> (Endpoi
     let log = CallLog::default();
     let shared = Arc::clone(&log);
     let (_, endpoints) = scripted::chain(chain, rates, move |index, method, _| {
-        let mut log = shared.lock().unwrap();
+        let mut log = shared.lock();
         let status = status(index, log.len());
         log.push((Instant::now(), method.to_owned()));
         reply(status, r#"{"result": 7}"#)
@@ -41,7 +39,7 @@ async fn no_second_exceeds_the_ceiling_and_queueing_is_no_timeout() {
     let (endpoints, log) = serve("tron:nile", &[10], |_, _| 200);
     let answers = join_all((0..200).map(|_| endpoints.agreed(read))).await;
     assert!(answers.iter().all(Result::is_ok));
-    let log = log.lock().unwrap();
+    let log = log.lock();
     assert!(log.windows(11).all(|calls| calls[10].0.duration_since(calls[0].0) >= SECOND));
     assert!(log[0].0.elapsed() < SECOND * 22);
 }
@@ -55,7 +53,7 @@ async fn calls_go_by_priority_and_searches_keep_a_tenth() {
         vec![(endpoints.all[0].with_priority(priority), name); count]
     });
     join_all(calls.map(|(it, name)| async move { it.call::<u64>(name, json!([])).await })).await;
-    let order = String::from_iter(log.lock().unwrap().iter().map(|(_, name)| name.as_str()));
+    let order = String::from_iter(log.lock().iter().map(|(_, name)| name.as_str()));
     assert_eq!(order, "sBBtttttttsbtttbbbbbsbbs");
 }
 
@@ -93,7 +91,7 @@ async fn a_spent_quota_is_reported_and_rarely_probed() {
         assert_eq!(endpoints.agreed(read).await.unwrap_err().class(), ErrorClass::RateLimited);
         sleep(SECOND).await;
     }
-    assert!(log.lock().unwrap().len() < 30);
+    assert!(log.lock().len() < 30);
     assert_eq!(endpoints.all[0].stats().calls_per_second, 20);
 }
 
@@ -107,7 +105,7 @@ async fn http_403_after_a_success_is_a_ban_that_no_call_renews() {
     }
     let banned = Some(ErrorClass::RateLimited);
     assert_eq!(classes, [Some(ErrorClass::Unavailable), None, banned, banned, None]);
-    assert_eq!(log.lock().unwrap().len(), 4);
+    assert_eq!(log.lock().len(), 4);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,9 +1,7 @@
 //! The classes of errors, and the bounds on responses.
 
-use std::{
-    io::Write as _,
-    sync::{Arc, Mutex},
-};
+use parking_lot::Mutex;
+use std::{io::Write as _, sync::Arc};
 
 use flate2::{Compression, write::GzEncoder};
 use serde_json::{Value, json};
@@ -100,7 +98,7 @@ async fn read_while_behind(failures: &'static [usize]) -> (Option<u64>, Vec<usiz
     let calls = Arc::new(Mutex::new(vec![0_usize; failures.len()]));
     let counted = Arc::clone(&calls);
     let script = move |index: usize, _: &str, _: &Value| {
-        let mut calls = counted.lock().unwrap();
+        let mut calls = counted.lock();
         calls[index] = calls[index].saturating_add(1);
         if calls[index] <= failures[index] {
             return reply(200, error(-32000, "header not found"));
@@ -110,7 +108,7 @@ async fn read_while_behind(failures: &'static [usize]) -> (Option<u64>, Vec<usiz
 
     let (_, endpoints) = scripted::chain(EVM, &vec![10; failures.len()], script);
     let answer = endpoints.ranked(|it| async move { it.call("read", json!([])).await }).await;
-    (answer.ok(), calls.lock().unwrap().clone())
+    (answer.ok(), calls.lock().clone())
 }
 
 #[tokio::test(start_paused = true)]
@@ -128,7 +126,7 @@ async fn an_endpoint_that_is_behind_is_asked_again_only_while_answers_are_short(
 async fn a_rejected_broadcast_is_not_repeated() {
     let messages = Mutex::new(["internal error", "already known"].into_iter());
     let script = move |_: usize, _: &str, _: &Value| {
-        reply(200, error(-32000, messages.lock().unwrap().next().unwrap()))
+        reply(200, error(-32000, messages.lock().next().unwrap()))
     };
 
     let (_, endpoints) = scripted::chain(EVM, &[10], script);

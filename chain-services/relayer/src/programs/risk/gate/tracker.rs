@@ -1,9 +1,10 @@
 //! Keeps a running gate's history and policy up to date, and remembers its answers.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -82,11 +83,11 @@ impl Tracker {
     }
 
     pub(super) fn decoder(&self) -> Arc<Decoder> {
-        Arc::clone(&self.decoder.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.decoder.lock())
     }
 
     fn state(&self) -> MutexGuard<'_, TrackerState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Returns the reason to ask for approvals, or `None` if no rule flags the request.
@@ -181,13 +182,13 @@ impl Tracker {
 
     async fn refresh_policy(&self) -> Result<(), Error> {
         // Each fetch has every node sign a report.
-        let known = Arc::clone(&self.decoder.lock().unwrap_or_else(PoisonError::into_inner));
+        let known = Arc::clone(&self.decoder.lock());
         if known.is_current(&self.client).await? {
             return Ok(());
         }
 
         let decoder = Arc::new(Decoder::fetch(&self.client).await?);
-        *self.decoder.lock().unwrap_or_else(PoisonError::into_inner) = decoder;
+        *self.decoder.lock() = decoder;
         Ok(())
     }
 

@@ -7,8 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_file_guard::disk::sync_folder_of;
 use quorate_node_cli::interrupt::{self, Unfinished};
-use quorate_proto::settings::sync_folder_of;
 
 use crate::fail::Fail;
 

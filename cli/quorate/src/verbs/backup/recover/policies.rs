@@ -11,11 +11,11 @@ use std::{
 };
 
 use quorate_core::{id::NodeId, identity::IdentityPublic};
+use quorate_file_guard::disk::folder_of;
 use quorate_policy::{
     document::Document,
     records::{GovernanceAttestation, GovernanceRecord},
 };
-use quorate_proto::disk::folder_of;
 
 use super::backups::{self, RECORDS};
 use crate::{fail::Fail, output::Output, verbs::policy::records};

@@ -10,7 +10,7 @@ use std::{
 };
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::channel::{identity::Role, pki::Validity};
+use quorate_tls::{identity::Role, pki::Validity};
 use serde_json::json;
 
 use super::{Grant, confirm, expiry_warning, lock_unchanged, read, trust_root, write_bundle};

@@ -10,7 +10,7 @@ use quorate_policy::document::{
     Document, PolicyHash,
     relayer::{observer_key, relayers},
 };
-use quorate_proto::channel::{identity::Role, pki::Validity};
+use quorate_tls::{identity::Role, pki::Validity};
 use serde_json::{Value, json};
 
 use super::{Grant, confirm, lock_unchanged};

@@ -6,8 +6,8 @@ use alloy_primitives::{Address, B128, B256, Bytes, Keccak256};
 use aws_lc_rs::cipher::{AES_128, DecryptingKey, DecryptionContext, UnboundCipherKey};
 use aws_lc_rs::{constant_time, pbkdf2};
 use quorate_core::group::Secp256k1;
+use quorate_host::passphrase::canonical_passphrase;
 use quorate_policy::address;
-use quorate_proto::text::canonical_passphrase;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 

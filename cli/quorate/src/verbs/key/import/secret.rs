@@ -12,7 +12,7 @@ use ed25519_dalek::SigningKey;
 use ed25519_dalek::hazmat::ExpandedSecretKey;
 use quorate_core::id::{Purpose, Suite};
 use quorate_core::secret::SecretBytes;
-use quorate_proto::text::NOT_TEXT;
+use quorate_io::text::NOT_TEXT;
 use zeroize::Zeroizing;
 
 use super::address::{OldWallet, bitcoin_chain};

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, Read};
 
 use encoding_rs_io::DecodeReaderBytes;
-use quorate_coordinator::address_book::table::TableError;
+use quorate_formats::address_book::table::TableError;
 
 /// Stands for every other byte. It separates words, and is valid in XML names.
 const PLACEHOLDER: u8 = b'_';

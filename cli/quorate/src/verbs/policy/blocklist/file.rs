@@ -2,8 +2,8 @@
 
 use std::{fs::File, io::Read as _, path::Path};
 
-use quorate_coordinator::address_book::table::Table;
-use quorate_proto::bounded::read_open;
+use quorate_formats::address_book::table::Table;
+use quorate_io::bounded::read_open;
 
 use super::{
     ascii, json, ofac,

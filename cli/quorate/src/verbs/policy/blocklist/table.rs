@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_coordinator::address_book::table::{Row, Table};
+use quorate_formats::address_book::table::{Row, Table};
 
 use super::parsed::{FlaggedLine, ParsedList, UnreadReason, read_address};
 

@@ -1,6 +1,6 @@
 //! `quorate wallet vault`: names or removes an address of a wallet's own cold storage.
 
-use quorate_coordinator::address_book::entry::read_recipient;
+use quorate_formats::address_book::entry::read_recipient;
 use quorate_policy::{
     chain::{Address, Asset},
     document::{Destinations, Document, Wallet},

@@ -3,7 +3,7 @@
 use std::fs;
 
 use quorate_policy::id::ClusterId;
-use quorate_proto::channel::{
+use quorate_tls::{
     config::{Files, now, read_leaf},
     identity::{Leaf, RoleKind},
     reload::Reloader,

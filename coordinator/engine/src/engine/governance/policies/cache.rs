@@ -4,7 +4,8 @@
 //! as a freeze. A change builds a new set of records, stores it, and only then replaces the set
 //! here.
 
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use parking_lot::{RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{OrderRow, PolicyRow};
@@ -126,13 +127,13 @@ impl RecordCache {
         let read = Self::load(cluster, rows, actions, history).map_err(|error| {
             Failure::new(FailureCode::Version, error.to_string()).hint("upgrade this coordinator")
         })?;
-        let read = read.0.into_inner().unwrap_or_else(PoisonError::into_inner);
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = read;
+        let read = read.0.into_inner();
+        *self.0.write() = read;
         Ok(())
     }
 
     pub(super) fn state(&self) -> RwLockReadGuard<'_, CacheState> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 
     /// Returns the current and past quota holders.
@@ -158,7 +159,7 @@ impl RecordCache {
             }
         }
 
-        let mut state = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.write();
         let found = state.records.in_force(&now).ok_or_else(no_policy)?;
         let current = Arc::new(found.clone());
         state.current = Some(Arc::clone(&current));
@@ -190,7 +191,7 @@ impl RecordCache {
 
     /// Replaces the records and adds the rows of new policies.
     pub(super) fn replace(&self, records: records::RecordSet, rows: Vec<PolicyRow>) {
-        let mut state = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.write();
         state.records = Arc::new(records);
         state.rows.retain(|old| rows.iter().all(|new| new.hash != old.hash));
         state.rows.extend(rows);

@@ -1,8 +1,9 @@
 //! Lists the changes that collect signatures, and those that wait for their delay.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use quorate_coordinator_store::{
@@ -49,7 +50,7 @@ type SizesById = BTreeMap<[u8; 32], Option<AdditionSize>>;
 
 impl AdditionSizes {
     fn lock(&self) -> MutexGuard<'_, SizesById> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,9 +1,7 @@
 //! The in-memory state of key generations, and the routing of their progress messages.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
@@ -39,11 +37,11 @@ struct Listener {
 
 impl Ceremonies {
     pub(super) fn rows(&self) -> MutexGuard<'_, BTreeMap<RequestId, KeyRow>> {
-        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rows.lock()
     }
 
     fn listeners(&self) -> MutexGuard<'_, BTreeMap<RequestId, Listener>> {
-        self.listeners.lock().unwrap_or_else(PoisonError::into_inner)
+        self.listeners.lock()
     }
 
     /// Returns whether a generation with this id was ever requested.

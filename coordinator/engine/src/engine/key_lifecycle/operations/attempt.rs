@@ -197,8 +197,8 @@ impl KeyLifecycle {
         ended
     }
 
-    fn listeners(&self) -> std::sync::MutexGuard<'_, BTreeMap<KeyId, Listener>> {
-        self.operations.listeners.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    fn listeners(&self) -> parking_lot::MutexGuard<'_, BTreeMap<KeyId, Listener>> {
+        self.operations.listeners.lock()
     }
 
     /// Returns whether a node takes part in this attempt as part of an operation on several keys.

@@ -4,7 +4,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, PoisonError},
+    sync::Arc,
 };
 
 use prost::bytes::Bytes;
@@ -179,7 +179,7 @@ impl KeyLifecycle {
     async fn alert_if_overdue(&self, key: &Key, due: RefreshSchedule) {
         let key_id = key.id();
         let is_news = {
-            let mut said = self.operations.overdue.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut said = self.operations.overdue.lock();
             if due.overdue {
                 said.insert(key_id)
             } else {

@@ -6,7 +6,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -86,8 +86,7 @@ impl KeyLifecycle {
         let sharing = certificate.sharing();
 
         let turn = {
-            let mut turns =
-                self.operations.certificate_locks.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut turns = self.operations.certificate_locks.lock();
             Arc::clone(turns.entry(key_id).or_default())
         };
         let _one_at_a_time = turn.lock().await;
@@ -186,7 +185,7 @@ impl KeyLifecycle {
     /// Records a conflict. Returns whether it was not yet reported since the process started.
     fn is_new_conflict(&self, key_id: &KeyId, node: Option<u16>) -> bool {
         let said = self.operations.reported_conflicts.lock();
-        said.unwrap_or_else(PoisonError::into_inner).insert((*key_id, node))
+        said.insert((*key_id, node))
     }
 
     /// Sends every node a certificate that conflicts with the active one. Each verifies it and
@@ -230,7 +229,7 @@ impl KeyLifecycle {
             LineageRefusal::Conflict { .. } => true,
             LineageRefusal::Fork { .. } | LineageRefusal::Unproven { .. } => {
                 let alerts = self.operations.refusal_alerts.lock();
-                let mut alerts = alerts.unwrap_or_else(PoisonError::into_inner);
+                let mut alerts = alerts;
                 alerts.insert(key.id(), key.sharing()) != Some(key.sharing())
             }
             _ => false,
@@ -262,7 +261,7 @@ impl KeyLifecycle {
     /// Returns a node's latest sharing of a key, from its acknowledgements and its status.
     fn sharing_at(&self, key_id: &KeyId, number: u16) -> Option<(Epoch, Attempt)> {
         let acks = self.operations.acks.lock();
-        let acked = acks.unwrap_or_else(PoisonError::into_inner).get(&(*key_id, number)).copied();
+        let acked = acks.get(&(*key_id, number)).copied();
         let told = self.links.get(number).and_then(|link| reported_sharing(&link, key_id));
         acked.max(told)
     }
@@ -273,7 +272,7 @@ impl KeyLifecycle {
             link.note_acknowledged(key_id, sharing);
         }
         let place = (Epoch(sharing.epoch), Attempt(sharing.attempt));
-        let mut acks = self.operations.acks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut acks = self.operations.acks.lock();
         let known = acks.entry((*key_id, number)).or_insert(place);
         *known = place.max(*known);
         self.operations.acked(key_id).notify_waiters();
@@ -293,11 +292,7 @@ impl KeyLifecycle {
     /// acknowledgements and sends all certificates from its own epoch on, in case it is on a side
     /// branch. If that is not enough, it is on a deeper fork and gets the whole chain.
     pub(super) async fn repair_node(&self, link: &Link, key: &Key) {
-        self.operations
-            .acks
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&(key.id(), link.index()));
+        self.operations.acks.lock().remove(&(key.id(), link.index()));
         let (epoch, _) = reported_sharing(link, &key.id()).unwrap_or_default();
         let below = (epoch.min(key.sharing().epoch), Attempt(0));
         let origin = (Epoch(0), Attempt(0));
@@ -321,8 +316,7 @@ impl KeyLifecycle {
         }
 
         let entry = (key_id, link.index());
-        let free =
-            self.operations.deliveries.lock().unwrap_or_else(PoisonError::into_inner).insert(entry);
+        let free = self.operations.deliveries.lock().insert(entry);
         if !free {
             return true;
         }
@@ -351,7 +345,7 @@ impl KeyLifecycle {
             }
         }
 
-        self.operations.deliveries.lock().unwrap_or_else(PoisonError::into_inner).remove(&entry);
+        self.operations.deliveries.lock().remove(&entry);
         known
     }
 

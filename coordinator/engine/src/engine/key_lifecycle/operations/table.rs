@@ -1,8 +1,9 @@
 //! The in-memory table of key operations, and the state that running operations share.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use prost::bytes::Bytes;
@@ -121,7 +122,7 @@ impl Operations {
     /// Merges in operations that another coordinator has changed.
     pub(in crate::engine::key_lifecycle) fn merge(&self, rows: Vec<KeyOrderRow>) {
         let mut fresh = Self::load(rows);
-        let fresh = fresh.table.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let fresh = fresh.table.get_mut();
         let mut table = self.table();
         for (id, new) in core::mem::take(fresh) {
             let Some(known) = table.get(&id) else {
@@ -163,7 +164,7 @@ impl Operations {
     }
 
     pub(super) fn table(&self) -> MutexGuard<'_, BTreeMap<OperationId, Entry>> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 
     pub(super) fn status(&self, id: &OperationId) -> Option<v1::OrderStatus> {

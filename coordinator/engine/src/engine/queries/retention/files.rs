@@ -9,8 +9,8 @@ use std::{
 };
 
 use quorate_coordinator_store::store::StoreError;
+use quorate_file_guard::disk::sync_folder_of;
 use quorate_policy::time::format_utc;
-use quorate_proto::settings::sync_folder_of;
 
 /// The folder of the archive.
 #[derive(Debug)]

@@ -2,11 +2,8 @@
 //! the callers that wait for one, reloads the requests that ended as a side effect, and updates the
 //! metrics. The store's *change counter* rises with every change of a transfer.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use quorate_coordinator_store::{
     log,
@@ -68,8 +65,8 @@ impl TransferFeed {
         self.changed.notify_one();
     }
 
-    fn watchers(&self) -> std::sync::MutexGuard<'_, BTreeMap<RequestId, watch::Sender<()>>> {
-        self.watchers.lock().unwrap_or_else(PoisonError::into_inner)
+    fn watchers(&self) -> parking_lot::MutexGuard<'_, BTreeMap<RequestId, watch::Sender<()>>> {
+        self.watchers.lock()
     }
 }
 
@@ -110,7 +107,7 @@ impl Requests {
         if is_tick {
             self.feed.watchers().retain(|_, watcher| !watcher.is_closed());
             let open = self.transfers.open_counts(clock::now_ms()).await?;
-            *self.feed.open.lock().unwrap_or_else(PoisonError::into_inner) = open;
+            *self.feed.open.lock() = open;
             self.update_stalls().await?;
         }
 
@@ -145,7 +142,7 @@ impl Requests {
     pub(in crate::engine) fn report_transfers(&self, scrape: &mut Scrape) {
         self.report_stalls(scrape);
 
-        let open = self.feed.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = self.feed.open.lock();
         for state in TransferState::ALL {
             let labels = [("state", state.as_str())];
             if state.is_terminal() {

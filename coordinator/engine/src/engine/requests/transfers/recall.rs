@@ -22,9 +22,10 @@
 //!
 //! [`catch_up`] finds the transfers for which nobody has asked.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
@@ -91,7 +92,7 @@ impl RecallQueue {
     }
 
     fn transfers(&self) -> MutexGuard<'_, BTreeSet<TransferId>> {
-        self.transfers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.transfers.lock()
     }
 
     pub(in crate::engine::requests) fn enqueue(&self, id: TransferId) {

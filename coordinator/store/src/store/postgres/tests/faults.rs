@@ -186,11 +186,11 @@ fn a_cut_connection_loses_no_reported_write() {
         for delivers_reply in [false, true] {
             for replies in 0.. {
                 fixture.warm_up();
-                *cut.lock().unwrap() =
+                *cut.lock() =
                     Cut { after_replies: Some(replies), delivers_reply, ..Cut::default() };
-                let succeeded = fixture.run(&group, || cut.lock().unwrap().has_lost_commit_reply);
+                let succeeded = fixture.run(&group, || cut.lock().has_lost_commit_reply);
 
-                if cut.lock().unwrap().after_replies.take().is_some() {
+                if cut.lock().after_replies.take().is_some() {
                     assert!(replies > 10, "the proxy saw only {replies} replies");
                     assert_eq!(succeeded, [false, true, false]);
                     break;

@@ -1,9 +1,10 @@
 //! A loopback proxy that cuts a PostgreSQL connection at a chosen reply.
 
+use parking_lot::Mutex;
 use std::{
     io::{self, BufReader, Read as _, Write as _},
     net::{Shutdown, TcpListener, TcpStream},
-    sync::{Arc, Mutex},
+    sync::Arc,
     thread,
 };
 

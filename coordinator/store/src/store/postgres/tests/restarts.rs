@@ -16,8 +16,7 @@ fn a_lost_connection_requires_a_restart_only_during_a_commit() {
     let (proxy_url, cut) = proxy::start(&url);
     let address = Postgres::address(&proxy_url, None).unwrap().pinned();
     let mut server = Server::connect(&address, 1).unwrap();
-    let lose_next_reply =
-        || *cut.lock().unwrap() = Cut { after_replies: Some(0), ..Cut::default() };
+    let lose_next_reply = || *cut.lock() = Cut { after_replies: Some(0), ..Cut::default() };
 
     server.begin(Purpose::Write).unwrap();
     server.run("SELECT 1").unwrap();
@@ -28,7 +27,7 @@ fn a_lost_connection_requires_a_restart_only_during_a_commit() {
     server.begin(Purpose::Write).unwrap();
     lose_next_reply();
     server.commit().unwrap_err();
-    assert!(cut.lock().unwrap().has_lost_commit_reply);
+    assert!(cut.lock().has_lost_commit_reply);
     assert!(address.restart_required().now_or_never().is_some());
     server.begin(Purpose::Read).unwrap_err();
 }

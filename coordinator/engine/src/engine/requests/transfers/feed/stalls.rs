@@ -4,8 +4,6 @@
 //! empty. Fee replacements, expiries and payments from other addresses therefore hide none, and a
 //! backlog that is being paid is none. No report of a relayer is needed.
 
-use std::sync::PoisonError;
-
 use quorate_coordinator_store::{
     ids::TransferId,
     store::{RequestId, StoreError},
@@ -33,7 +31,7 @@ impl Requests {
     pub(super) async fn update_stalls(&self) -> Result<(), StoreError> {
         let now_ms = clock::now_ms();
         let mut heads = self.transfers.queue_heads(now_ms).await?;
-        let previous = self.feed.heads.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let previous = self.feed.heads.lock().clone();
 
         for (wallet, head) in &mut heads {
             let Some(before) = previous.get(wallet) else { continue };
@@ -41,7 +39,7 @@ impl Requests {
             head.since_ms = if has_advanced { now_ms } else { before.since_ms };
         }
 
-        *self.feed.heads.lock().unwrap_or_else(PoisonError::into_inner) = heads;
+        *self.feed.heads.lock() = heads;
         Ok(())
     }
 
@@ -51,7 +49,7 @@ impl Requests {
     }
 
     fn stall_ms(&self, wallet: &Wallet) -> u64 {
-        let heads = self.feed.heads.lock().unwrap_or_else(PoisonError::into_inner);
+        let heads = self.feed.heads.lock();
         heads
             .get(wallet.id.as_str())
             .map_or(0, |head| clock::now_ms().saturating_sub(head.since_ms))
@@ -60,7 +58,7 @@ impl Requests {
     /// Returns the oldest transfer of each queue whose stall is at least this long.
     pub(in crate::engine) fn heads_stalled_for(&self, stall_ms: u64) -> Vec<RequestId> {
         let latest_ms = clock::now_ms().saturating_sub(stall_ms);
-        let heads = self.feed.heads.lock().unwrap_or_else(PoisonError::into_inner);
+        let heads = self.feed.heads.lock();
         let stalled = heads.values().filter(|head| head.since_ms <= latest_ms);
         stalled.map(|head| head.id.request()).collect()
     }

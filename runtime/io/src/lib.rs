@@ -1,0 +1,14 @@
+//! Input and output that every program and library needs, each written once.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`backoff`] | growing pauses between retries |
+//! | [`bounded`] | reading a file with a size limit |
+//! | [`tcp`] | connecting to a host that has several addresses |
+//! | [`text`] | the encodings of text files |
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+
+pub mod backoff;
+pub mod bounded;
+pub mod tcp;
+pub mod text;
