@@ -20,11 +20,11 @@ The rules that [mutation testing](mutants.md) breaks in the signer node, by the
 TEMPLATE_INTRODUCTION = "The scenarios of the [system test](system-test.md). `--template NAME` runs one."
 # Each model of the simulator, and the file with the enum of its rules.
 MODELS = {
-    "Schedules": "signer-node/src/simulator/bug.rs",
-    "Rolling limits": "signer-node/src/simulator/limits/rule.rs",
-    "Governance records": "signer-node/src/simulator/records/rule.rs",
-    "Idempotency keys": "signer-node/src/simulator/idempotency/rule.rs",
-    "Transfers": "signer-node/src/simulator/transfers/rule.rs",
+    "Schedules": "signer-node/simulator/bug.rs",
+    "Rolling limits": "signer-node/simulator/limits/rule.rs",
+    "Governance records": "signer-node/simulator/records/rule.rs",
+    "Idempotency keys": "signer-node/simulator/idempotency/rule.rs",
+    "Transfers": "signer-node/simulator/transfers/rule.rs",
 }
 
 ATTACK_HEADING = re.compile(r"^(?=## A\d+ )", re.MULTILINE)

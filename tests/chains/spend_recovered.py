@@ -1,4 +1,4 @@
-"""Spends what `quorate backup recover` wrote, with third-party software only. Run by the tests in end_to_end/leave.rs.
+"""Spends what `quorate backup recover` wrote, with third-party software only. Run by the tests in tests/end-to-end/leave.rs.
 
     spend_recovered.py QUORATE CHECK... -- RECOVERY_OPTION...
 

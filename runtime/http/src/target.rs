@@ -41,6 +41,9 @@ pub struct Host {
 
 impl Host {
     /// Reads `host` or `host:port`, to be reached over TLS. `port` is the default.
+    ///
+    /// # Errors
+    /// [`TargetError::Address`].
     pub fn new(text: &str, port: u16, ca: Option<&Path>) -> Result<Self, TargetError> {
         const FORM: TargetError = TargetError::Address(
             "the host must be a name or an IP address, with a port from 1 to 65535 or without one",
