@@ -62,7 +62,7 @@ const QUICK_SCHEDULES: u64 = 20;
 /// Number of schedules within which every broken rule must be detected.
 const DETECTION_RUNS: u64 = 2_000;
 /// Regression seeds, one per line.
-const REGRESSION_SEEDS: &str = include_str!("simulator/seeds.txt");
+const REGRESSION_SEEDS: &str = include_str!("seeds.txt");
 
 fn number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;

@@ -39,7 +39,7 @@ fn no_transfer_is_paid_twice() {
         total.lock().add(&counters);
         report
     });
-    let total = total.into_inner().unwrap();
+    let total = total.into_inner();
     show(&format!("transfers: {total}"));
     if number("QUORATE_SIM_SEED").is_none() {
         total.assert_coverage();

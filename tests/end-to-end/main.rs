@@ -1,5 +1,8 @@
 //! End-to-end tests that run the real binary as separate processes, as an operator does.
 #![expect(
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::print_stderr,
     clippy::arithmetic_side_effects,
     clippy::string_slice,
     reason = "a test should panic at the point of failure"

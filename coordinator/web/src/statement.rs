@@ -36,7 +36,7 @@ impl LineList {
     fn new(policy: &Document, balance: SignedAmount, list: RowList) -> Self {
         let lines = lines(
             policy,
-            quorate_coordinator_engine::clock::now_ms(),
+            clock::now_ms(),
             balance,
             list.rows.into_iter().map(|it| (it.row, it.references)),
         );

@@ -13,7 +13,7 @@ use std::{fs, io};
 
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
-use quorate_file_guard::disk::{self, sync_folder_of};
+use quorate_file_guard::disk;
 use quorate_host::secrets::{SecretOwner, check_secret};
 use quorate_io::bounded;
 use quorate_keystore::{Device, Key, write_private};

@@ -237,8 +237,7 @@ impl Peers {
     }
 
     fn outboxes(&self) -> MutexGuard<'_, Outboxes> {
-        let outboxes = self.outboxes.lock();
-        outboxes
+        self.outboxes.lock()
     }
 }
 

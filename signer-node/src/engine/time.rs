@@ -60,7 +60,6 @@ impl HostTime {
     }
 
     fn witnesses(&self) -> MutexGuard<'_, Witnesses> {
-        let witnesses = self.witnesses.lock();
-        witnesses
+        self.witnesses.lock()
     }
 }

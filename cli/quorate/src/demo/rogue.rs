@@ -152,7 +152,7 @@ impl Rogue {
     pub async fn connected(&self, nodes: &[u32], patience: Duration) -> Result<(), Fail> {
         let until = Instant::now().checked_add(patience);
         while until.is_some_and(|until| Instant::now() < until) {
-            let here = self.links.lock().is_ok_and(|l| nodes.iter().all(|n| l.contains_key(n)));
+            let here = nodes.iter().all(|node| self.links.lock().contains_key(node));
             if here {
                 return Ok(());
             }
@@ -169,17 +169,10 @@ impl Rogue {
     /// The node is not connected or does not answer.
     pub async fn ask(&self, node: u32, body: Ask) -> Result<Answer, Fail> {
         let gone = |why: &str| Fail::failed(format_args!("node {node}: {why}"));
-        let link = self
-            .links
-            .lock()
-            .ok()
-            .and_then(|links| links.get(&node).cloned())
-            .ok_or_else(|| gone("not connected"))?;
+        let link = self.links.lock().get(&node).cloned().ok_or_else(|| gone("not connected"))?;
         let call_id = self.call.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
-        if let Ok(mut waiting) = link.waiting.lock() {
-            waiting.insert(call_id, answer);
-        }
+        link.waiting.lock().insert(call_id, answer);
         let frame = CoordinatorFrame {
             version: FRAME_VERSION,
             call_id,
@@ -300,9 +293,7 @@ impl Rogue {
     /// Stops the server and frees the port.
     pub async fn stop(mut self) {
         drop(self.stop.take());
-        if let Ok(mut links) = self.links.lock() {
-            links.clear();
-        }
+        self.links.lock().clear();
         self.server.abort();
         // An aborted task ends as cancelled.
         let _cancelled = (&mut self.server).await;
@@ -371,7 +362,7 @@ impl NodeReader for IdleSummaries {
 /// Passes on a frame of a peer session. A restarted node signs nothing until it has reached a peer.
 async fn relay(tunnel: Tunnel, links: &Links) {
     let is_recipient = |link: &&Link| link.node_id == tunnel.to;
-    let link = links.lock().ok().and_then(|links| links.values().find(is_recipient).cloned());
+    let link = links.lock().values().find(is_recipient).cloned();
     if let Some(link) = link {
         let body = Some(Ask::Tunnel(tunnel));
         let frame = CoordinatorFrame { version: FRAME_VERSION, body, ..Default::default() };
@@ -403,24 +394,20 @@ async fn serve(
 
     let link = Link { node_id: hello.node_id.to_vec(), frames, waiting: Arc::default() };
     let waiting = link.waiting.clone();
-    if let Ok(mut links) = links.lock() {
-        links.insert(hello.index, link);
-    }
+    links.lock().insert(hello.index, link);
 
     while let Some(frame) = from_node.message().await? {
         if let Some(Answer::Tunnel(tunnel)) = frame.body {
             relay(tunnel, links).await;
             continue;
         }
-        let asker = waiting.lock().ok().and_then(|mut w| w.remove(&frame.call_id));
+        let asker = waiting.lock().remove(&frame.call_id);
         if let (Some(asker), Some(body)) = (asker, frame.body) {
             // The caller may have timed out.
             let _late = asker.send(body);
         }
     }
 
-    if let Ok(mut links) = links.lock() {
-        links.remove(&hello.index);
-    }
+    links.lock().remove(&hello.index);
     Ok(())
 }

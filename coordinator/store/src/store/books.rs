@@ -16,7 +16,7 @@ use quorate_proto::{
 
 pub use self::cursor::{RowPosition, StatementCursor};
 use super::{
-    Answer, RequestId,
+    Answer,
     steps::books::{append, balances, head, lists, pages, statement},
     transfers::TransferStore,
 };

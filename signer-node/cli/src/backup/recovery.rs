@@ -5,7 +5,7 @@ use std::path::Path;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_core::identity::ExchangeKey;
 use quorate_host::secrets::{SecretOwner, check_secret};
-use quorate_io::{bounded, text};
+use quorate_io::bounded;
 use quorate_signer_node::seal::{Effort, Owner, SealError, Secret, unwrap_key, wrap_key};
 use serde::Deserialize;
 use zeroize::{Zeroize as _, Zeroizing};

@@ -184,8 +184,7 @@ impl KeyLifecycle {
 
     /// Records a conflict. Returns whether it was not yet reported since the process started.
     fn is_new_conflict(&self, key_id: &KeyId, node: Option<u16>) -> bool {
-        let said = self.operations.reported_conflicts.lock();
-        said.insert((*key_id, node))
+        self.operations.reported_conflicts.lock().insert((*key_id, node))
     }
 
     /// Sends every node a certificate that conflicts with the active one. Each verifies it and

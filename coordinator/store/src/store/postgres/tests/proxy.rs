@@ -61,7 +61,7 @@ fn forward_replies(mut client: &TcpStream, server: &TcpStream, cut: &Mutex<Cut>)
         (&mut replies).take(u64::from(u32::from_be_bytes(length)) - 4).read_to_end(&mut message)?;
 
         if tag == READY_FOR_QUERY
-            && let Ok(mut cut) = cut.lock()
+            && let mut cut = cut.lock()
             && let Some(remaining) = cut.after_replies
         {
             cut.after_replies = remaining.checked_sub(1);
