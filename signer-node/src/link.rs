@@ -238,9 +238,11 @@ impl CoordinatorLink {
     /// Maintains the link until the cluster file no longer lists the address.
     async fn maintain(self) {
         let times = self.config.link;
-        let first = Duration::from_millis(times.retry_first_ms);
-        let longest = Duration::from_millis(times.retry_max_ms);
-        let mut pause = first;
+        let backoff = Backoff::new(
+            Duration::from_millis(times.retry_first_ms),
+            Duration::from_millis(times.retry_max_ms),
+        );
+        let mut pause = backoff.first();
 
         while let Some(target) = self.target() {
             let started = Instant::now();
@@ -254,10 +256,10 @@ impl CoordinatorLink {
             }
 
             if started.elapsed() >= STABLE_CONNECTION {
-                pause = first;
+                pause = backoff.first();
             }
             sleep(jittered(pause)).await;
-            pause = pause.saturating_mul(2).min(longest);
+            pause = backoff.after(pause);
         }
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use quorate_clock::wall_ms;
+use quorate_io::backoff::Backoff;
 use quorate_policy::{
     initiator::InitiatorKey,
     statement::{MACHINE_CREDENTIAL, SignedStatement, StatementHeader},
@@ -26,9 +27,8 @@ use crate::{
 
 /// The number of submission attempts before a temporary error is returned.
 const SUBMIT_ATTEMPTS: u32 = 4;
-/// The first pause between two attempts; doubles up to [`MAX_PAUSE`].
-pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// The pauses between attempts.
+pub(crate) const PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
 /// The validity of an initiator's statement in milliseconds; longer than that of a blockhash.
 const STATEMENT_LIFETIME_MS: u64 = 300_000;
 
@@ -180,7 +180,7 @@ impl Client {
         stop: impl Fn(&Status) -> bool,
     ) -> Result<Status, Error> {
         let mut last: Option<Status> = None;
-        let mut pause = FIRST_PAUSE;
+        let mut pause = PAUSES.first();
         loop {
             let outcome = timeout_at(deadline, self.follow(id, &mut last, on_update, &stop)).await;
             match outcome {
@@ -191,7 +191,7 @@ impl Client {
                         return Err(timeout_error(last, patience).unwrap_or(Error::Retry(retry)));
                     }
                     sleep(pause).await;
-                    pause = next_pause(pause);
+                    pause = PAUSES.after(pause);
                 }
                 Ok(Err(other)) => return Err(unknown_request(other)),
                 Err(_passed) => {
@@ -297,14 +297,14 @@ pub(crate) async fn with_retries<T, F>(mut call: impl FnMut() -> F) -> Result<T,
 where
     F: Future<Output = Result<T, Error>>,
 {
-    let mut pause = FIRST_PAUSE;
+    let mut pause = PAUSES.first();
     for _ in 1..SUBMIT_ATTEMPTS {
         match call().await {
             Err(Error::Retry(_)) => {}
             end => return end,
         }
         sleep(pause).await;
-        pause = next_pause(pause);
+        pause = PAUSES.after(pause);
     }
     call().await
 }
@@ -372,10 +372,6 @@ fn timeout_error(last: Option<Status>, patience: Duration) -> Option<Error> {
         }
         .into(),
     )
-}
-
-pub(crate) fn next_pause(pause: Duration) -> Duration {
-    pause.saturating_mul(2).min(MAX_PAUSE)
 }
 
 /// Returns the current time in Unix milliseconds. A clock before 1970 gives zero, which every node

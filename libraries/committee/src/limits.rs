@@ -36,8 +36,6 @@ pub(crate) const MAX_LOAD: usize = 64;
 pub(crate) const MAX_OPEN_ITEMS: usize = 256;
 /// Proposals of one signing attempt. A refresh can close a channel, and then require a catch-up.
 pub(crate) const MAX_PROPOSALS: usize = 4;
-/// Addresses of a member's name that are dialled.
-pub(crate) const MAX_ADDRESSES: usize = 16;
 /// Frames that a host sends for one key in one turn. A hostile member can provoke frames to the
 /// third member. A ceremony needs about 50.
 pub(crate) const MAX_FRAMES_SENT: usize = 256;

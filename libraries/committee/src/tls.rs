@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quorate_core::Zeroizing;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_core::roster::Member;
+use quorate_io::tcp::connect_any;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
 use rustls::crypto::{
@@ -26,10 +26,7 @@ use rustls::{
     ServerConfig, SignatureScheme,
 };
 use tokio::net::{TcpStream, lookup_host};
-use tokio::task::JoinSet;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
-
-use crate::limits::MAX_ADDRESSES;
 
 /// The ALPN names, which have the version of the messages.
 const CURRENT_PROTOCOL: &[u8] = b"quorate-committee/3";
@@ -121,27 +118,11 @@ impl TlsIdentity {
 }
 
 pub(crate) async fn connect(config: ClientConfig, address: &str) -> io::Result<(Protocol, Stream)> {
-    let socket = connect_any(lookup_host(address).await?).await?;
-    socket.set_nodelay(true)?;
+    let socket = connect_any(lookup_host(address).await?.collect()).await?;
     let name = ServerName::from(socket.peer_addr()?.ip());
     let connector = TlsConnector::from(Arc::new(config));
     let stream = connector.connect(name, socket).await.map_err(explain_handshake_error)?.into();
     Ok((protocol_of(&stream)?, stream))
-}
-
-/// Tries the addresses at the same time, so that one that drops packets does not hide the others.
-pub(crate) async fn connect_any(
-    addresses: impl Iterator<Item = SocketAddr>,
-) -> io::Result<TcpStream> {
-    let mut attempts: JoinSet<_> = addresses.take(MAX_ADDRESSES).map(TcpStream::connect).collect();
-    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-    while let Some(result) = attempts.join_next().await {
-        match result? {
-            Ok(socket) => return Ok(socket),
-            Err(error) => failure = error,
-        }
-    }
-    Err(failure)
 }
 
 /// rustls refuses another protocol, but accepts a peer that names none.

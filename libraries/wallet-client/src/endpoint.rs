@@ -14,11 +14,11 @@ use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Request, Uri};
 use hyper_util::rt::TokioIo;
 use quorate_core::party::remote::MAX_HTTP_BODY;
+use quorate_io::tcp::connect_any;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, lookup_host};
-use tokio::task::JoinSet;
+use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -27,8 +27,6 @@ use crate::ConfigError;
 /// The content type of requests and replies.
 pub const OCTET_STREAM: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time for which an attempt runs alone: the default of RFC 8305, section 5.
-const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 const MAX_IDLE_SOCKETS: usize = 64;
 
 /// A base URL and the idle sockets to it. `B` is the body of a request.
@@ -95,7 +93,8 @@ impl<B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static> Endpoin
                     return Ok(socket);
                 }
             }
-            let stream = self.connect().await?;
+            let addresses = lookup_host((self.host.as_str(), self.port)).await?;
+            let stream = connect_any(addresses.collect()).await?;
             let Some(tls) = &self.tls else { return handshake(stream).await };
             let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
             handshake(tls.connect(name, stream).await?).await
@@ -109,25 +108,6 @@ impl<B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static> Endpoin
     pub(crate) fn timed_out(&self, limit: Duration) -> io::Error {
         let message = format!("{}: no answer within {limit:?}", self.authority);
         io::Error::new(io::ErrorKind::TimedOut, message)
-    }
-
-    /// Starts the next address when an attempt fails or is slow, so that a silent one hides no other.
-    async fn connect(&self) -> io::Result<TcpStream> {
-        let mut addresses = lookup_host((self.host.as_str(), self.port)).await?;
-        let mut attempts = JoinSet::new();
-        let mut failure = io::ErrorKind::NotFound.into();
-
-        loop {
-            if let Some(address) = addresses.next() {
-                attempts.spawn(TcpStream::connect(address));
-            }
-            let Ok(ended) = timeout(ATTEMPT_DELAY, attempts.join_next()).await else { continue };
-            match ended.transpose()? {
-                Some(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
-                Some(Err(error)) => failure = error,
-                None => return Err(failure),
-            }
-        }
     }
 
     /// Returns the status and body of the response.

@@ -12,6 +12,7 @@ use std::{
 };
 
 use quorate_audit::{Cursor, Error, IndexedEntry, Log};
+use quorate_io::backoff::Backoff;
 
 use super::{
     Failure, Outlet, Sink,
@@ -39,7 +40,7 @@ pub(super) struct Progress {
 
 /// The state of consecutive failures. It uses the monotonic clock, so that setting the clock cannot
 /// make a sink give up.
-struct Backoff {
+struct Failing {
     since: Instant,
     pause: Duration,
     until: Instant,
@@ -57,7 +58,7 @@ pub(super) struct Worker {
     progress: Progress,
     /// The copy of `progress` that metrics read.
     shared: Arc<Shared>,
-    failing: Option<Backoff>,
+    failing: Option<Failing>,
 }
 
 impl Worker {
@@ -210,14 +211,13 @@ impl Worker {
     fn failed(&mut self, failure: Failure) {
         let now = Instant::now();
         let first = self.sink.retry;
-        let (since, pause) = self.failing.as_ref().map_or((now, first), |failing| {
-            let longest = first.saturating_mul(MAX_BACKOFF_FACTOR);
-            (failing.since, failing.pause.saturating_mul(2).min(longest))
-        });
+        let backoff = Backoff::new(first, first.saturating_mul(MAX_BACKOFF_FACTOR));
+        let since = self.failing.as_ref().map_or(now, |failing| failing.since);
+        let pause = self.failing.as_ref().map_or(first, |failing| backoff.after(failing.pause));
 
         let asked = failure.retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
         let until = now.checked_add(pause.max(asked)).unwrap_or(now);
-        self.failing = Some(Backoff { since, pause, until });
+        self.failing = Some(Failing { since, pause, until });
 
         self.progress.failures = self.progress.failures.saturating_add(1);
         // `gone` means that the receiver wants no further entries (HTTP 410).

@@ -10,7 +10,7 @@ use super::{TransferState, TransferStatus, closing::distrust_denial};
 use crate::{
     connect::{BoxedCall, Client},
     error::Error,
-    requests::{FIRST_PAUSE, deadline_after, next_pause, unknown_request},
+    requests::{PAUSES, deadline_after, unknown_request},
     status::RequestId,
 };
 
@@ -152,13 +152,13 @@ impl Client {
     ) -> Result<TransferStatus, Error> {
         let (deadline, mut last) = (deadline_after(patience)?, None);
         let watching = async {
-            let mut pause = FIRST_PAUSE;
+            let mut pause = PAUSES.first();
             loop {
                 match self.follow_transfer(id, &mut last, &mut stop).await {
                     Err(Error::Retry(_)) => sleep(pause).await,
                     end => return end.map_err(unknown_request),
                 }
-                pause = next_pause(pause);
+                pause = PAUSES.after(pause);
             }
         };
         match (timeout_at(deadline, watching).await, last) {

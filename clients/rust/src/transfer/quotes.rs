@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_io::backoff::Backoff;
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, implementation},
@@ -26,8 +27,8 @@ const FEE_CAP_FACTOR: usize = 5;
 const TRX_MARGIN: (u64, u64) = (1, 4);
 /// The longest time for which the coordinator waits for a quote.
 const COORDINATOR_WAIT: Duration = Duration::from_secs(3);
-/// The first and the longest pause between requests for a new quote.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+/// The pauses between requests for a new quote.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 
 /// A relayer's quote for sending one asset from one address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +131,8 @@ pub async fn new_quote(
     let mut quote = get_quote(client, account, asset).await?;
 
     // The coordinator's clock may be behind, so any quote other than the first one is new too.
-    let (first, mut pause) = (quote, PAUSES.0);
+    let first = quote;
+    let mut pause = PAUSES.first();
     loop {
         if let Some(new) = quote.filter(|it| it.reported_ms >= started_ms || quote != first) {
             return Ok(new);
@@ -143,7 +145,7 @@ pub async fn new_quote(
         }
 
         sleep(pause).await;
-        pause = pause.saturating_mul(2).min(PAUSES.1);
+        pause = PAUSES.after(pause);
         quote = get_quote(client, account, asset).await?;
     }
 }

@@ -8,7 +8,7 @@ use quorate_core::roster::Member;
 use quorate_testkit::wait::eventually;
 use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, ED25519, item, listed_peer, policy, settle};
@@ -73,22 +73,6 @@ async fn a_member_connects_only_with_the_current_or_the_previous_protocol() {
         assert_eq!(error.kind(), io::ErrorKind::Unsupported);
         assert!(error.to_string().ends_with("upgrade it"), "{error}");
     }
-}
-
-#[tokio::test]
-async fn a_silent_address_does_not_hide_a_working_one() {
-    // The kernel drops packets for a listener whose queue is full.
-    let full = TcpSocket::new_v4().unwrap();
-    full.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let full = full.listen(0).unwrap();
-    let silent = full.local_addr().unwrap();
-    let _queued = TcpStream::connect(silent).await.unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let working = listener.local_addr().unwrap();
-
-    let connecting = tls::connect_any([silent, working].into_iter());
-    let stream = timeout(Duration::from_secs(30), connecting).await.unwrap().unwrap();
-    assert_eq!(stream.peer_addr().unwrap(), working);
 }
 
 #[tokio::test]

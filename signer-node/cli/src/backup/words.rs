@@ -192,25 +192,7 @@ fn diagnose(numbers: &[u16]) -> PartProblem {
 /// The word of the list with the smallest edit distance.
 fn nearest(word: &str) -> &'static str {
     let list = Language::English.word_list();
-    list.iter().min_by_key(|known| distance(word, known)).copied().unwrap_or("")
-}
-
-/// The Levenshtein distance.
-fn distance(a: &str, b: &str) -> usize {
-    let width = b.chars().count();
-    let mut above: Vec<usize> = (0..=width).collect();
-    for (row, x) in (1_usize..).zip(a.chars()) {
-        let mut left = row;
-        let mut line = vec![row];
-        for (y, pair) in b.chars().zip(above.windows(2)) {
-            let [diagonal, up] = pair else { continue };
-            let changed = diagonal.saturating_add(usize::from(x != y));
-            left = changed.min(up.saturating_add(1)).min(left.saturating_add(1));
-            line.push(left);
-        }
-        above = line;
-    }
-    above.last().copied().unwrap_or(0)
+    list.iter().min_by_key(|known| strsim::levenshtein(word, known)).copied().unwrap_or("")
 }
 
 #[cfg(test)]
