@@ -1,4 +1,7 @@
-"""Checks that everyday commands compile no more than they need. Reads cargo's plans, and compiles nothing."""
+"""Checks that everyday commands compile no more than they need, and that no program for users has a test feature.
+
+Reads cargo's plans, and compiles nothing.
+"""
 
 import functools
 import json
@@ -6,6 +9,9 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
+from typing import Any
+
+TEST_FEATURES = {"fuzzing", "test-util", "testchain", "testing"}
 
 
 def cargo(*arguments: str) -> str:
@@ -15,21 +21,54 @@ def cargo(*arguments: str) -> str:
     )
 
 
+def unit_graph(*command: str) -> list[dict[str, Any]]:
+    return list(json.loads(cargo(*command, "-Zunstable-options", "--unit-graph"))["units"])
+
+
+def packages() -> list[dict[str, Any]]:
+    return list(json.loads(cargo("metadata", "--no-deps", "--format-version=1"))["packages"])
+
+
 def planned_units(*command: str) -> dict[int, str]:
     """Maps the fingerprint of each of a command's compilations to its crate. Equal fingerprints share their output."""
-    units = json.loads(cargo(*command, "-Zunstable-options", "--unit-graph"))["units"]
+    units = unit_graph(*command)
 
     @functools.cache
     def fingerprint(index: int) -> int:
         inputs = sorted(fingerprint(dependency["index"]) for dependency in units[index]["dependencies"])
-        return hash(json.dumps(units[index] | {"dependencies": inputs}))
+        # The profiles `dev` and `test` differ only in their names.
+        profile = units[index]["profile"] | {"name": ""}
+        return hash(json.dumps(units[index] | {"dependencies": inputs, "profile": profile}))
 
     return {fingerprint(index): unit["target"]["name"] for index, unit in enumerate(units)}
 
 
-def problems() -> Iterator[str]:
+def test_features_in_programs() -> Iterator[str]:
+    """`cargo install` and a user's project select one package; deploy/build.sh and the image select a program."""
+    selections = [[], ["--bin", "quorate"], ["--bin", "quorate", "--bin", "quorate-node"]]
+    selections += [["--package", package["name"]] for package in packages() if package["publish"] != []]
+
+    for selection in selections:
+        command = ["build", "--release", *selection]
+        for unit in unit_graph(*command):
+            for feature in sorted(TEST_FEATURES.intersection(unit["features"])):
+                yield (
+                    f"`cargo {' '.join(command)}` compiles {unit['target']['name']} with `{feature}`; "
+                    "enable that feature only in dev-dependencies"
+                )
+
+
+def repeated_builds() -> Iterator[str]:
     shared = planned_units("test", "--workspace")
-    for package in json.loads(cargo("metadata", "--no-deps", "--format-version=1"))["packages"]:
+    # `cargo run` prints no plan. This is the build of the alias `cargo demo`.
+    demo = planned_units("build", "--bin", "quorate", "--features", "test-features/demo")
+    if repeated := {demo[fingerprint] for fingerprint in demo.keys() - shared.keys()}:
+        yield (
+            f"the tests compile {', '.join(sorted(repeated))} again after `cargo demo`; "
+            "add the dependency that changes their features to `demo` in tests/test-features/Cargo.toml"
+        )
+
+    for package in packages():
         units = planned_units("test-crate", package["name"])
         if repeated := {units[fingerprint] for fingerprint in units.keys() - shared.keys()}:
             yield (
@@ -47,4 +86,4 @@ def problems() -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    sys.exit("\n".join(problems()) or 0)
+    sys.exit("\n".join([*test_features_in_programs(), *repeated_builds()]) or 0)

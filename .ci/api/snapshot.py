@@ -13,8 +13,17 @@ from typing import Any
 Json = Any
 ItemPath = tuple[str, ...]
 
-# Snapshots call a crate by its folder.
-USERS_CRATES = ("client", "committee", "mpc-core", "policy", "proto", "wallet-client", "wallet-server")
+# The packages for users, with the names of their snapshots.
+USERS_CRATES = {
+    "quorate-client": "client",
+    "quorate-committee": "committee",
+    "quorate-core": "mpc-core",
+    "quorate-policy": "policy",
+    "quorate-proto": "proto",
+    "quorate-tls": "tls",
+    "quorate-wallet-client": "wallet-client",
+    "quorate-wallet-server": "wallet-server",
+}
 # Traits that the compiler implements, and that programs hardly rely on.
 UNSHOWN = {"Freeze", "RefUnwindSafe", "StructuralPartialEq", "TrivialClone", "Unpin", "UnsafeUnpin", "UnwindSafe"}
 
@@ -224,19 +233,18 @@ class Crate:
 
 def main(snapshots: Path) -> None:
     workspace = json.load(sys.stdin)
-    folders = {
-        target["name"]: Path(package["manifest_path"]).parent.name
+    names = {
+        target["name"]: USERS_CRATES[package["name"]]
         for package in workspace["packages"]
         for target in package["targets"]
-        if target["kind"] == ["lib"]
+        if target["kind"] == ["lib"] and package["name"] in USERS_CRATES
     }
-    crate_names = {library: folder.replace("-", "_") for library, folder in folders.items()}
+    crate_names = {library: name.replace("-", "_") for library, name in names.items()}
 
-    for library, folder in folders.items():
-        if folder in USERS_CRATES:
-            doc = json.loads(Path(workspace["target_directory"], "doc", f"{library}.json").read_bytes())
-            text = "\n".join(Crate(doc, crate_names).text())
-            (snapshots / f"{folder}.txt").write_text(text.lstrip() + "\n")
+    for library, name in names.items():
+        doc = json.loads(Path(workspace["target_directory"], "doc", f"{library}.json").read_bytes())
+        text = "\n".join(Crate(doc, crate_names).text())
+        (snapshots / f"{name}.txt").write_text(text.lstrip() + "\n")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Copies the snapshots in one folder to another, without the parts of policy and proto that are not for users."""
+"""Copies the snapshots in one folder to another, without the parts of the inner crates that are not for users."""
 
 import re
 import sys
@@ -10,7 +10,8 @@ from items import Item, read_items, words
 # The modules that the user docs, the READMEs and the examples use.
 USERS_MODULES = {
     "policy": r"approval|chain|initiator|solana(::build)?|statement(::reshare)?|transaction",
-    "proto": r"books|channel::(acceptor|nested|pki)|v1::(?!node_)\w+_client",
+    "proto": r"books|v1::(?!node_)\w+_client",
+    "tls": r"acceptor|nested|pki",
 }
 
 

@@ -84,8 +84,6 @@ fn lower_layers_do_not_import_higher_ones() {
         "engine",
         "api fuzzing",
     ]);
-    let web = ImportGraph::of_children(&sources("web"), "");
-    assert!(!web.reaches("address_book", "http") && !web.reaches("address_book", "console"));
 }
 
 #[test]

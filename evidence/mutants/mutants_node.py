@@ -20,7 +20,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 LIST = "evidence/mutants/mutants_node.toml"
 STATE, NODE = "signer-node/state", "signer-node"
-SIMULATOR = f"{NODE}/src/simulator"
+SIMULATOR = f"{NODE}/simulator"
 TRUSTED = [
     STATE,
     NODE,
@@ -29,7 +29,7 @@ TRUSTED = [
     "monitoring",
     "policy",
     f"{NODE}/cli",
-    *(f"runtime/{name}" for name in ("audit", "host", "http", "io", "keystore", "tls")),
+    *(f"runtime/{name}" for name in ("audit", "clock", "file-guard", "host", "http", "io", "keystore", "tls")),
 ]
 SWITCH = "quorate_node_state::switch"
 # Marks a function of the simulator that is a test only in the woven copy.
@@ -161,8 +161,6 @@ def switches_in_trusted_source() -> Iterator[str]:
         if not files:
             yield f"{crate} has no source; update TRUSTED in {Path(__file__).name}"
         for file in files:
-            if file.with_suffix("").is_relative_to(ROOT / SIMULATOR):
-                continue
             code = without_comments(file.read_text())
             for found in TEST_SWITCH.finditer(code):
                 line = code.count("\n", 0, found.start()) + 1
@@ -196,13 +194,14 @@ def woven_files(mutants: list[Mutant]) -> dict[str, str]:
 
 
 def simulator_files() -> list[Path]:
-    return [ROOT / f"{SIMULATOR}.rs", *sorted((ROOT / SIMULATOR).rglob("*.rs"))]
+    return sorted((ROOT / SIMULATOR).rglob("*.rs"))
 
 
 def test_filters() -> Iterator[str]:
     """Yields the tests that break a rule, and the modules with scripted scenarios."""
     for file in simulator_files():
-        source, module = file.read_text(), "::".join(file.relative_to(ROOT / NODE / "src").with_suffix("").parts)
+        source = file.read_text()
+        module = "::".join(file.relative_to(ROOT / NODE).with_suffix("").parts).removesuffix("::simulator")
         yield from (f"{module}::{test}" for test in re.findall(re.escape(WOVEN_TEST) + r"\s*fn (\w+)", source))
         if SCENARIO.search(source):
             yield f"{module}::"

@@ -18,6 +18,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_io::backoff::Backoff;
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
 use quorate_policy::context::SummaryVersion;
 use quorate_policy::optional_families::OptionalFamilies;

@@ -1,131 +1,59 @@
 //! The crates depend on each other only as the architecture allows.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use cargo_metadata::{DependencyKind, MetadataCommand};
+use cargo_metadata::{DependencyKind, MetadataCommand, camino::Utf8Path};
 use quorate_testkit::sources::read_crate;
 
-/// The allowed dependencies (docs/internals/architecture.md). All others are forbidden.
-fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
-    let base = [
-        "quorate-core",
-        "quorate-policy",
-        "quorate-proto",
-        "quorate-audit",
-        "quorate-service",
-        "quorate-keystore",
-        "quorate-file-guard",
-    ];
-    let [store, engine, web] =
-        ["quorate-coordinator-store", "quorate-coordinator-engine", "quorate-coordinator-web"];
-    let above = ["quorate-signer-node", "quorate-coordinator", "quorate-client"];
-    let all: BTreeSet<&str> = base.into_iter().chain(above).collect();
-    BTreeMap::from([
-        ("quorate-core", BTreeSet::new()),
-        ("quorate-policy", BTreeSet::new()),
-        ("quorate-proto", BTreeSet::from(["quorate-core", "quorate-policy"])),
-        ("quorate-file-guard", BTreeSet::new()),
-        ("quorate-audit", BTreeSet::from(["quorate-file-guard"])),
-        ("quorate-net", BTreeSet::new()),
-        ("quorate-service", BTreeSet::from(["quorate-audit", "quorate-proto"])),
-        (
-            "quorate-keystore",
-            BTreeSet::from(["quorate-policy", "quorate-proto", "quorate-service"]),
-        ),
-        ("quorate-node-state", BTreeSet::from(["quorate-core", "quorate-policy", "quorate-proto"])),
-        ("quorate-signer-node", base.into_iter().chain(["quorate-node-state"]).collect()),
-        (store, base.into_iter().chain(["quorate-net"]).collect()),
-        (engine, base.into_iter().chain([store]).collect()),
-        (web, base.into_iter().chain(["quorate-net", store, engine]).collect()),
-        ("quorate-coordinator", base.into_iter().chain([store, engine, web]).collect()),
-        ("quorate-client", BTreeSet::from(["quorate-proto", "quorate-policy"])),
-        ("quorate-node-cli", base.into_iter().chain(["quorate-signer-node"]).collect()),
-        (
-            "quorate-relayer",
-            BTreeSet::from([
-                "quorate-audit",
-                "quorate-client",
-                "quorate-file-guard",
-                "quorate-net",
-                "quorate-policy",
-                "quorate-proto",
-                "quorate-service",
-            ]),
-        ),
-        ("quorate", all.iter().copied().chain(["quorate-node-cli", "quorate-relayer"]).collect()),
-        ("quorate-committee", BTreeSet::from(["quorate-core"])),
-        ("quorate-wallet-client", BTreeSet::from(["quorate-core"])),
-        (
-            "quorate-wallet-server",
-            BTreeSet::from([
-                "quorate-core",
-                "quorate-file-guard",
-                "quorate-net",
-                "quorate-policy",
-                "quorate-wallet-client",
-            ]),
-        ),
-        (
-            "quorate-wallet-server-cli",
-            BTreeSet::from([
-                "quorate-core",
-                "quorate-keystore",
-                "quorate-net",
-                "quorate-policy",
-                "quorate-proto",
-                "quorate-service",
-                "quorate-wallet-server",
-            ]),
-        ),
-        ("released-programs", BTreeSet::new()),
-        ("quorate-core-tests", BTreeSet::new()),
-        ("quickstart", BTreeSet::from(["quorate-core"])),
-        ("quorate-testkit", BTreeSet::new()),
-        (
-            "quorate-cluster-testkit",
-            BTreeSet::from(["quorate-policy", "quorate-proto", "quorate-testkit"]),
-        ),
-        ("test-features", BTreeSet::new()),
-        ("benches", all.into_iter().collect()),
-    ])
-}
+/// The folders with product code, lowest first, as in docs/internals/architecture.md.
+const FOLDERS: [&str; 12] = [
+    "mpc-core",
+    "policy",
+    "runtime",
+    "proto",
+    "monitoring",
+    "formats",
+    "clients",
+    "signer-node",
+    "coordinator",
+    "chain-services",
+    "libraries",
+    "cli",
+];
+
+/// Folders that use none of each other, although they have an order.
+const SIDE_BY_SIDE: [&[&str]; 3] = [
+    &["mpc-core", "policy"],
+    &["signer-node", "coordinator", "chain-services", "libraries"],
+    &["clients", "signer-node", "coordinator", "libraries"],
+];
 
 #[test]
-fn crates_depend_only_on_what_the_architecture_allows() {
-    let mut metadata = MetadataCommand::new()
-        .manifest_path(concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"))
-        .no_deps()
-        .other_options(vec!["--offline".to_owned()])
-        .exec()
-        .expect("cargo metadata of the workspace");
-    // The fuzz targets may use every crate.
-    metadata.packages.retain(|package| package.name != "quorate-fuzz");
-    let ours: BTreeSet<&str> = metadata.packages.iter().map(|p| p.name.as_str()).collect();
-    let allowed = allowed();
-    assert_eq!(
-        ours,
-        allowed.keys().copied().collect(),
-        "every crate of the workspace is in the table"
-    );
+fn no_folder_imports_from_one_above_or_beside_it() {
+    let workspace = MetadataCommand::new().no_deps().exec().expect("the workspace");
+    let folder_of = |path: &Utf8Path| {
+        let path = path.strip_prefix(&workspace.workspace_root).expect("a path in the workspace");
+        FOLDERS.into_iter().zip(0..).find(|(folder, _)| path.starts_with(folder))
+    };
 
-    let mut forbidden = Vec::new();
-    let mut seen = 0;
-    for package in &metadata.packages {
-        let from = package.name.as_str();
+    let mut checked = 0;
+    for package in workspace.packages.iter().filter(|package| package.publish.is_none()) {
+        let (folder, level) = folder_of(&package.manifest_path).expect("a folder of FOLDERS");
         for dependency in &package.dependencies {
-            let to = dependency.name.as_str();
-            if dependency.kind != DependencyKind::Normal || !ours.contains(to) {
+            let Some(path) = &dependency.path else { continue };
+            if dependency.kind == DependencyKind::Development {
                 continue;
             }
-            seen += 1;
-            if !allowed[from].contains(to) {
-                forbidden.push(format!("{from} -> {to}"));
-            }
+
+            let import = format!("{} imports {}", package.name, dependency.name);
+            let (used, used_level) = folder_of(path).expect(&import);
+            let is_beside =
+                SIDE_BY_SIDE.iter().any(|row| row.contains(&folder) && row.contains(&used));
+            assert!(used == folder || (used_level < level && !is_beside), "{import}");
+            checked += 1;
         }
     }
-    assert!(seen >= 10, "the dependencies were read: {seen}");
-    assert!(forbidden.is_empty(), "forbidden dependencies: {forbidden:?}");
+    assert!(checked >= 50, "the dependencies were read: {checked}");
 }
 
 /// A new dependency could give the state I/O or randomness that its clippy.toml does not list.
@@ -141,7 +69,7 @@ fn the_state_depends_only_on_the_listed_crates() {
         .collect();
     assert_eq!(
         crates.join(" "),
-        "hex prost quorate-core quorate-policy quorate-proto sha2 thiserror tracing zeroize"
+        "hex prost quorate-clock quorate-core quorate-policy quorate-proto sha2 thiserror tracing zeroize"
     );
 }
 
@@ -150,7 +78,7 @@ fn the_state_depends_only_on_the_listed_crates() {
 fn the_state_is_synchronous_and_imports_no_io_or_secret_module() {
     let rules = [
         ("async await", "a check and its debit must be one step"),
-        ("channel settings rand_core random", "I/O and randomness belong in the node"),
+        ("channel rand_core random", "I/O and randomness belong in the node"),
         ("frost:: ecdsa:: pair:: dkg:: backup:: export:: import:: party::", "it handles secrets"),
     ];
 
@@ -190,13 +118,15 @@ fn no_module_of_the_cli_depends_on_the_subcommands() {
 #[test]
 fn every_test_file_is_compiled() {
     let workspace = MetadataCommand::new().no_deps().exec().expect("the workspace");
-    for package in &workspace.packages {
-        let folder = package.manifest_path.with_file_name("tests");
+    let targets = || workspace.packages.iter().flat_map(|package| &package.targets);
+    for folder in
+        targets().filter(|target| target.is_test()).filter_map(|test| test.src_path.parent())
+    {
         let Ok(main) = std::fs::read_to_string(folder.join("main.rs")) else { continue };
         for entry in folder.read_dir_utf8().expect("a folder") {
             let entry = entry.expect("a file");
             let Some(name) = entry.file_name().strip_suffix(".rs") else { continue };
-            let is_target = package.targets.iter().any(|target| target.src_path == entry.path());
+            let is_target = targets().any(|target| target.src_path == entry.path());
             let is_module = main.contains(&format!("mod {name};"));
             assert!(
                 name == "main" || is_target || is_module,

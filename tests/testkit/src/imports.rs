@@ -51,7 +51,7 @@ impl ImportGraph {
     }
 
     /// Returns whether `user` imports `used`, directly or through other components.
-    pub fn reaches(&self, user: &str, used: &str) -> bool {
+    fn reaches(&self, user: &str, used: &str) -> bool {
         let (mut seen, mut pending) = (BTreeSet::new(), vec![user]);
         while let Some(next) = pending.pop() {
             let imports = self.edges.get(next).into_iter().flat_map(BTreeMap::keys);
