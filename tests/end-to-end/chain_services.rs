@@ -5,6 +5,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use cli::{
@@ -16,16 +17,91 @@ use cli::{
     },
     people,
 };
+use quorate_client::{Client, RequestId, TransferStatus};
 use quorate_policy::document::PolicyHash;
 use quorate_testkit::{edit::EditText as _, skip};
 
 use crate::{
     verbs::run_ok,
-    world::{QUORATE, shrink_pools},
+    watched::Watched,
+    world::{ClusterBuilder, QUORATE, shrink_pools},
 };
 
 /// The table with which a relayer uses the key of [`create_gas_station`].
 pub(crate) const TOP_UP: &str = "[top_up]\ninitiator = \"gas\"\nkey = \"gas.key\"\n";
+
+/// On a busy machine, a debug build needs longer than the default timeouts for many signatures.
+const PATIENT_COORDINATOR: &str = "[signing]\nanswer_timeout = \"60s\"\nlate_after = \"60s\"\n\
+    [links]\nheartbeat_timeout = \"2m\"\n";
+
+/// A running cluster with the files of a relayer and a watcher. Dropping it kills all processes.
+pub(crate) struct RelayedCluster {
+    pub(crate) relayer: LocalRelayer,
+    pub(crate) watcher: Watched,
+    pub(crate) cluster: LocalCluster,
+    pub(crate) client: Client,
+    /// The longest wait for one transfer.
+    timeout: Duration,
+    _dir: tempfile::TempDir,
+}
+
+impl RelayedCluster {
+    pub(crate) async fn start(builder: ClusterBuilder, timeout: Duration) -> Self {
+        let (cluster, dir) = builder.coordinator(PATIENT_COORDINATOR).start().await;
+        Self {
+            relayer: create_relayer(&cluster),
+            watcher: Watched::create(&cluster).await,
+            client: cluster.client("client").await.expect("a client"),
+            cluster,
+            timeout,
+            _dir: dir,
+        }
+    }
+
+    /// Returns the sample policy with the watcher as a guardian, the relayer's gas station, and the
+    /// relayer with these further keys.
+    pub(crate) fn policy_with_services(&self, relayer_keys: &str) -> String {
+        format!(
+            "{}{}{}[[relayer]]\nid = 'relayer-1'\nkey = '{}'\n{relayer_keys}\n",
+            self.cluster.made().sample.render(),
+            self.watcher.guardian(),
+            create_gas_station(&self.relayer),
+            self.relayer.public_key()
+        )
+    }
+
+    /// Installs a first policy, in which single quotes stand for double ones.
+    pub(crate) async fn install(&self, policy: &str) {
+        let policy = policy.replace('\'', "\"");
+        self.cluster.install_text(&self.cluster.made().sample, &policy).await.expect("the policy");
+    }
+
+    /// Starts the relayer with these tables, and with its gas station.
+    pub(crate) fn start_relayer(&mut self, tables: &str) {
+        self.relayer.configure(&format!("{tables}{TOP_UP}")).expect("written");
+        self.relayer.start().expect("a process");
+    }
+
+    pub(crate) async fn address(&self, wallet: &str) -> String {
+        self.client.confirmed_wallet(wallet).await.expect("a wallet").address
+    }
+
+    /// Waits until a transfer satisfies a condition. A timeout prints the relayer's log.
+    pub(crate) async fn until(
+        &self,
+        id: RequestId,
+        condition: impl Fn(&TransferStatus) -> bool,
+    ) -> TransferStatus {
+        let status =
+            self.client.watch_transfer(id, self.timeout, &condition).await.expect("a status");
+        assert!(condition(&status), "{status:?}\n{}", self.relayer_log());
+        status
+    }
+
+    pub(crate) fn relayer_log(&self) -> String {
+        fs::read_to_string(self.relayer.log()).expect("the log")
+    }
+}
 
 pub(crate) fn anvil_program() -> Option<PathBuf> {
     let found = find_anvil();

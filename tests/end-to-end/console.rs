@@ -17,7 +17,7 @@ use crate::{
     offline::by,
     readings::faulty,
     verbs::run_ok,
-    world::{PAYEE, TestCluster, WALLET, start_cluster_with},
+    world::{ClusterBuilder, PAYEE, TestCluster, WALLET},
 };
 
 /// An approver with a passkey who makes the same calls as the console's pages.
@@ -107,7 +107,7 @@ async fn cluster_with_console(more: &str) -> (TestCluster, Browser) {
     let http = format!(
         "[http]\nlisten = '{address}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'"
     );
-    let (cluster, dir) = start_cluster_with(&http).await;
+    let (cluster, dir) = ClusterBuilder::new().coordinator(&http).start().await;
     let mut alice = Browser::new(address, "pay.example.com", origin);
     let key = cluster.create_key(WALLET).await.expect("a key");
     let mut sample = cluster.made().sample.clone();

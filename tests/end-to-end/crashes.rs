@@ -15,7 +15,7 @@ use quorate_testkit::size::quick_or_full;
 use quorate_testkit::wait::Deadline;
 use tokio::{sync::mpsc, task::JoinSet};
 
-use crate::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
+use crate::world::{ClusterBuilder, TestCluster, WAIT_TIMEOUT};
 
 /// The process to kill.
 #[derive(Clone, Copy, Debug)]
@@ -77,8 +77,10 @@ pub(crate) async fn active_on(client: &Client, name: &str) -> BTreeSet<u32> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: kills a process in many key generations"]
 async fn a_key_is_active_everywhere_or_nowhere() {
-    let (mut cluster, _dir) =
-        start_cluster_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;
+    let (mut cluster, _dir) = ClusterBuilder::new()
+        .coordinator("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n")
+        .start()
+        .await;
     let mut outcomes = BTreeMap::new();
     let stages = ["round1", "round2", "round3", "active"];
     for victim in [Victim::Node(2), Victim::Coordinator] {

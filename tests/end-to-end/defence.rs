@@ -29,7 +29,7 @@ use sha2::{Digest as _, Sha256};
 use crate::{
     hostile::take_over,
     verbs::{run, text_of},
-    world::{PAYEE, TestCluster, WALLET, start_cluster_with, until_nodes},
+    world::{ClusterBuilder, PAYEE, TestCluster, WALLET, until_nodes},
 };
 
 const SIEM: &str = "--person siem --signing-key siem.key";
@@ -61,7 +61,7 @@ fn activate(world: &TestCluster, name: &str) {
 
 /// Starts a cluster whose wallet may pay any address, with `tables` appended to the policy.
 async fn world_with(configuration: &str, tables: &str) -> TestCluster {
-    let (cluster, dir) = start_cluster_with(configuration).await;
+    let (cluster, dir) = ClusterBuilder::new().coordinator(configuration).start().await;
     let mut sample = cluster.made().sample.clone();
     let key = cluster.create_key(WALLET).await.expect("a key");
     let limits = (1_000_000_000, 1_000_000);

@@ -14,7 +14,7 @@ use quorate_testkit::skip;
 use quorate_testkit::wait::Deadline;
 
 use crate::crashes::{ALL_SERVICES, SeenNonces, Victim, active_on, record};
-use crate::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
+use crate::world::{ClusterBuilder, TestCluster, WAIT_TIMEOUT};
 
 /// More steps than any process has in one run.
 const MAX_STEPS: usize = 80;
@@ -152,8 +152,10 @@ async fn a_key_generation_killed_at_any_write_is_active_everywhere_or_nowhere() 
 }
 
 async fn key_generations() {
-    let (mut cluster, _dir) =
-        start_cluster_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;
+    let (mut cluster, _dir) = ClusterBuilder::new()
+        .coordinator("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n")
+        .start()
+        .await;
     let mut outcomes = BTreeMap::new();
     for (victim, stride) in
         [(Victim::Node(1), 1), (Victim::Node(3), 1), (Victim::Coordinator, COORDINATOR_STRIDE)]

@@ -15,7 +15,6 @@ use std::{
 };
 
 use cli::{
-    args::ClusterInitArgs,
     local::{LocalCluster, free_address},
     sample::SampleWallet,
 };
@@ -50,17 +49,12 @@ use tonic::{
 
 use crate::{
     verbs::{printed, run, run_ok, text_of},
-    world::{PAYEE, QUORATE, WALLET, poll, reconfigure_nodes, start_cluster},
+    world::{ClusterBuilder, PAYEE, QUORATE, WALLET, poll, reconfigure_nodes, start_cluster},
 };
 
 /// A stopped cluster whose certificates outlast the check of 14 days.
 fn long_lived_cluster() -> (LocalCluster, TempDir) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let args = ClusterInitArgs {
-        days: 90,
-        ..ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"))
-    };
-    (LocalCluster::create_as(Path::new(QUORATE), &args, false).expect("a cluster"), dir)
+    ClusterBuilder::new().init(|args| args.days = 90).stopped()
 }
 
 /// Writes a recovery key, and returns the table that backs up to it in the folder `backups`.

@@ -13,7 +13,6 @@ use std::{
 };
 
 use cli::{
-    args::{ClusterInitArgs, CoordinatorsArgs},
     local::{LocalCluster, free_address, scrape},
 };
 use quorate_core::identity::ExchangeKey;
@@ -25,7 +24,7 @@ use serde_json::Value;
 use self::postgres::Instance;
 use crate::{
     verbs::{quorate, run_ok},
-    world::{QUORATE, TestCluster, WAIT_TIMEOUT, poll, stopped_cluster},
+    world::{ClusterBuilder, QUORATE, TestCluster, WAIT_TIMEOUT, poll, stopped_cluster},
 };
 
 const LIMITS: (u64, u64) = (1_000_000_000, 1_000_000);
@@ -211,16 +210,10 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
 
 /// A cluster on two servers. The standby comes first in the URL.
 async fn on_postgres(primary: &Instance, standby: &Instance) -> (TestCluster, Checks) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let cluster = ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"));
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port, primary.port);
-    let coordinators = CoordinatorsArgs {
-        count: 1,
-        postgres: Some(format!("postgres://quorate@{hosts}/postgres")),
-    };
-    let args = ClusterInitArgs { coordinators, ..cluster };
-    let cluster = LocalCluster::create_as(QUORATE.as_ref(), &args, false);
-    let mut cluster = cluster.expect("a cluster");
+    let url = format!("postgres://quorate@{hosts}/postgres");
+    let (mut cluster, dir) =
+        ClusterBuilder::new().init(|args| args.coordinators.postgres = Some(url)).stopped();
     let checks = Checks::enable(&cluster);
     cluster.start().await.expect("all services come up");
     (TestCluster::of(cluster, dir, LIMITS).await, checks)

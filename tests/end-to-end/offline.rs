@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::{
     console::Browser,
     verbs::{expect_exit, json_of, run_ok, run_on_terminal, text_of},
-    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, restore_all_nodes, start_cluster_with},
+    world::{ClusterBuilder, PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, restore_all_nodes},
 };
 
 pub(crate) fn by(name: &str) -> String {
@@ -180,7 +180,7 @@ async fn a_suspension_lists_the_waiting_changes_of_the_key_and_their_vetoes_work
     let http = format!(
         "[http]\nlisten = '{address}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'"
     );
-    let (cluster, _dir) = start_cluster_with(&http).await;
+    let (cluster, _dir) = ClusterBuilder::new().coordinator(&http).start().await;
     let root = cluster.layout().root();
     let mut browser = Browser::new(address, "pay.example.com", origin);
     let key = cluster.create_key(WALLET).await.expect("a key");

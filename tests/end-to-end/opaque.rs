@@ -23,7 +23,7 @@ use crate::{
     fitness::backup_table,
     readings::faulty,
     verbs::{assert_output, expect_exit, ok, run},
-    world::{PAYEE, reconfigure_nodes, start_cluster, start_cluster_with, until_confirmed},
+    world::{ClusterBuilder, PAYEE, reconfigure_nodes, start_cluster, until_confirmed},
 };
 
 const INITIATOR: &str = "--initiator backend --initiator-key client/initiator.key --json";
@@ -165,7 +165,7 @@ async fn opaque_messages_are_signed_under_approvals_limits_and_freezes() {
     let http = format!(
         "[http]\nlisten = '{address}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'"
     );
-    let (mut cluster, _dir) = start_cluster_with(&http).await;
+    let (mut cluster, _dir) = ClusterBuilder::new().coordinator(&http).start().await;
     let dir = &cluster.layout().root().to_owned();
     let backups = backup_table(dir);
     fs::create_dir(dir.join("backups")).expect("a new folder");

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 use crate::{
     verbs::{printed, run},
-    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with},
+    world::{ClusterBuilder, PAYEE, TestCluster, WAIT_TIMEOUT, WALLET},
 };
 
 /// Runs the CLI in the cluster's directory. Returns the exit code, and standard output followed by
@@ -36,7 +36,8 @@ fn json(said: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeating_a_submit_that_timed_out_finds_the_first_request() {
-    let (cluster, dir) = start_cluster_with("[limits]\nsubmit_wait = \"1s\"\n").await;
+    let (cluster, dir) =
+        ClusterBuilder::new().coordinator("[limits]\nsubmit_wait = \"1s\"\n").start().await;
     let mut world = TestCluster::of(cluster, dir, (1_000_000, 1_000_000)).await;
     let payments = [("plain", 1_000, ""), ("saved", 2_000, "--save saved.intent")];
     for node in [2, 3] {

@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 
 use crate::{
     console::Browser,
-    world::{POOL_ENTRIES, WAIT_TIMEOUT, start_cluster_with, until_nodes},
+    world::{ClusterBuilder, POOL_ENTRIES, WAIT_TIMEOUT, until_nodes},
 };
 
 /// Keeps a loaded machine from changing the choice of signers.
@@ -77,7 +77,7 @@ impl Treasury {
         let config = format!(
             "[http]\nlisten = '{http}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'\n{LONG_TIMEOUTS}"
         );
-        let (cluster, dir) = start_cluster_with(&config).await;
+        let (cluster, dir) = ClusterBuilder::new().coordinator(&config).start().await;
         let mut browser = Browser::new(http, HOST, &origin);
         let ecdsa = cluster.create_key_of("eth", "ecdsa").await.expect("a key");
         let bitcoin = cluster.create_key_of("btc", "bip340").await.expect("a key");

@@ -3,7 +3,6 @@
 use std::{collections::BTreeSet, path::Path};
 
 use cli::{
-    args::ClusterInitArgs,
     local::{LocalCluster, free_address},
     sample::SampleWallet,
 };
@@ -12,19 +11,16 @@ use serde_json::Value;
 
 use crate::{
     verbs::{assert_output, expect_exit, ok, run},
-    world::{PAYEE, QUORATE, WALLET},
+    world::{ClusterBuilder, PAYEE, QUORATE, WALLET},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replacing_a_node_proposes_it_as_a_quota_holder_once() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let args = ClusterInitArgs {
-        nodes: 4,
-        minority_threshold: true,
-        ..ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"))
-    };
-    let mut cluster = LocalCluster::create_as(Path::new(QUORATE), &args, false).expect("a cluster");
-    cluster.start().await.expect("all services come up");
+    let four_nodes = ClusterBuilder::new().init(|args| {
+        args.nodes = 4;
+        args.minority_threshold = true;
+    });
+    let (cluster, dir) = four_nodes.start().await;
     let key = cluster.create_key_on(&[1, 2, 3], WALLET, "ed25519", 2).await.expect("a key");
     let mut sample = cluster.made().sample.clone();
     sample.quota_holders = vec![1, 2, 3];

@@ -18,7 +18,7 @@ use crate::{
     opaque::unattended_wallet,
     readings::faulty::install_first,
     verbs::text_of,
-    world::{PAYEE, TestCluster, WALLET, start_cluster_with},
+    world::{ClusterBuilder, PAYEE, TestCluster, WALLET},
 };
 
 /// A running `quorate risk serve`.
@@ -62,7 +62,10 @@ fn signer(world: &TestCluster, name: &str) -> String {
 
 /// Starts a cluster whose policy has a gate at `address`, and an approval threshold of 0.001 SOL.
 async fn cluster_with_gate(address: SocketAddr) -> TestCluster {
-    let (cluster, dir) = start_cluster_with(&format!("[gate]\nurl = \"http://{address}\"\n")).await;
+    let (cluster, dir) = ClusterBuilder::new()
+        .coordinator(&format!("[gate]\nurl = \"http://{address}\"\n"))
+        .start()
+        .await;
     let mut sample = cluster.made().sample.clone();
     let key = cluster.create_key(WALLET).await.expect("a key");
     let limits = (1_000_000_000, 1_000_000);

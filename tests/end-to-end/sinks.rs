@@ -6,7 +6,7 @@ use tokio::net::TcpListener;
 
 use crate::{
     verbs::quorate,
-    world::{TestCluster, WAIT_TIMEOUT, start_cluster_with},
+    world::{ClusterBuilder, TestCluster, WAIT_TIMEOUT},
 };
 
 #[tokio::test]
@@ -25,7 +25,7 @@ async fn a_webhook_that_hangs_stops_neither_a_payment_nor_another_sink() {
         "[sink.deaf]\nkind = 'webhook'\nurl = 'http://{address}'\nkey = '{at}/hook.key'\ntimeout = '5m'\n\
          [sink.paid]\nkind = 'file'\npath = '{at}/paid'\nkinds = ['signature']\n"
     );
-    let (cluster, dir) = start_cluster_with(&tables).await;
+    let (cluster, dir) = ClusterBuilder::new().coordinator(&tables).start().await;
     let mut world = TestCluster::of(cluster, dir, (1_000_000, 1_000_000)).await;
     let prepared = world.order("one", 1_000).await;
     world.client.submit(&prepared).await.expect("accepted");

@@ -28,7 +28,7 @@ use serde_json::{Value, json};
 
 use crate::{
     verbs::{ok, run},
-    world::{PAYEE, TestCluster, WALLET, start_cluster_with},
+    world::{ClusterBuilder, PAYEE, TestCluster, WALLET},
 };
 
 /// More rows than one part of a download has.
@@ -77,8 +77,10 @@ impl BookedCluster {
     /// Starts with books that are reconciled through February 2024, and whose newest page is old.
     async fn start() -> Self {
         let api = free_address().expect("a free port");
-        let (cluster, dir) =
-            start_cluster_with(&format!("[http]\nlisten = \"{api}\"\ntls = \"none\"\n")).await;
+        let (cluster, dir) = ClusterBuilder::new()
+            .coordinator(&format!("[http]\nlisten = \"{api}\"\ntls = \"none\"\n"))
+            .start()
+            .await;
         let (mut sample, key) =
             (cluster.made().sample.clone(), cluster.create_key(WALLET).await.expect("a key"));
         let wallet = sample::SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), (9, 9), "1s");

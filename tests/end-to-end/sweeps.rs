@@ -8,24 +8,22 @@ mod solana;
 mod stale_books;
 mod tron;
 
-use std::{fs, process::Output, time::Duration};
-
-use cli::{
-    local::{LocalCluster, relayer::LocalRelayer},
-    sample::INITIATOR,
+use std::{
+    ops::{Deref, DerefMut},
+    process::Output,
+    time::Duration,
 };
-use quorate_client::{Client, RequestId, TransferState, TransferStatus, transfer::TransferQuery};
+
+use cli::sample::INITIATOR;
+use quorate_client::{RequestId, TransferState, TransferStatus, transfer::TransferQuery};
 use serde_json::Value;
 
 use crate::{
-    chain_services::{TOP_UP, block_address, create_gas_station, create_relayer},
+    chain_services::{RelayedCluster, block_address},
     verbs::{ok, quorate, run_ok},
-    watched::Watched,
-    world::start_cluster_with,
+    world::ClusterBuilder,
 };
 
-/// On a busy machine, a debug build needs longer than the default timeouts for 200 inputs.
-const COORDINATOR: &str = "[signing]\nanswer_timeout = \"60s\"\nlate_after = \"60s\"\n[links]\nheartbeat_timeout = \"2m\"\n";
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The wallet `deposits`, with 300 deposit addresses.
@@ -41,12 +39,22 @@ struct WalletSpec<'a> {
 
 /// A cluster with the documented rules: its initiator can pay only the main address.
 struct Fixture {
-    relayer: LocalRelayer,
-    watcher: Watched,
-    cluster: LocalCluster,
-    client: Client,
+    services: RelayedCluster,
     main: String,
-    _dir: tempfile::TempDir,
+}
+
+impl Deref for Fixture {
+    type Target = RelayedCluster;
+
+    fn deref(&self) -> &RelayedCluster {
+        &self.services
+    }
+}
+
+impl DerefMut for Fixture {
+    fn deref_mut(&mut self) -> &mut RelayedCluster {
+        &mut self.services
+    }
 }
 
 impl Fixture {
@@ -57,24 +65,22 @@ impl Fixture {
     /// Like [`Self::create`], with more tables in the policy.
     async fn create_with(spec: &WalletSpec<'_>, more_tables: &str) -> Self {
         let WalletSpec { chain, scheme, max_fee, tokens, top_up_limit } = spec;
-        let (cluster, dir) = start_cluster_with(COORDINATOR).await;
-        let key = cluster.create_key_of("deposits", scheme).await.expect("a key");
+        let services = RelayedCluster::start(ClusterBuilder::new(), TIMEOUT).await;
+        let key = services.cluster.create_key_of("deposits", scheme).await.expect("a key");
         let main = key.public.address(chain, &"m/0".parse().expect("a path")).expect("an address");
-        let relayer = create_relayer(&cluster);
-        let watcher = Watched::create(&cluster).await;
         let kinds = tokens.map_or_else(String::new, |(kind, _)| format!(", '{kind}'"));
-        let mut policy = format!(
+        let mut policy = services.policy_with_services(
+            "wallets = ['deposits']\ncancellations = { count = 100, window = '1d' }",
+        );
+        policy += &format!(
             "[[wallet]]\nid = 'deposits'\nkey_id = '{}'\npath = 'm/0'\nchildren = 'm/0/0/0-299'\n\
              chain = '{chain}'\nkinds = ['transfer'{kinds}]\nmax_fee = '{max_fee}'\n\
-             [[relayer]]\nid = 'relayer-1'\nkey = '{}'\nwallets = ['deposits']\n\
-             cancellations = {{ count = 100, window = '1d' }}\n\
              [[rule]]\nid = 'sweeps'\neffect = 'allow'\n\
              match = {{ wallet = 'deposits', to = ['{main}'], initiator = '{INITIATOR}' }}\n\
              [[rule]]\nid = 'gas'\neffect = 'allow'\n\
              match = {{ wallet = 'deposits', kind = 'transfer', to = 'allowlist', initiator = 'gas' }}\n\
              limits = [{{ scope = 'tx', asset = 'native', max = '{top_up_limit}' }}, {{ scope = 'wallet', window = '1d', count = 5000 }}]\n",
             hex::encode(key.id),
-            relayer.public_key(),
         );
         for (asset, name) in tokens.iter().flat_map(|(_, tokens)| *tokens) {
             policy += &format!(
@@ -86,18 +92,8 @@ impl Fixture {
                 "[[asset]]\nchain = '{chain}'\nasset = 'native'\nname = 'ETH'\ndecimals = 18\n"
             );
         }
-        policy += &create_gas_station(&relayer);
-        policy += more_tables;
-        let policy =
-            cluster.made().sample.render() + &watcher.guardian() + &policy.replace('\'', "\"");
-        cluster.install_text(&cluster.made().sample, &policy).await.expect("the policy");
-        let client = cluster.client("client").await.expect("a client");
-        Self { relayer, watcher, cluster, client, main, _dir: dir }
-    }
-
-    fn start_relayer(&mut self, tables: &str) {
-        self.relayer.configure(&format!("{tables}{TOP_UP}")).expect("written");
-        self.relayer.start().expect("a process");
+        services.install(&(policy + more_tables)).await;
+        Self { services, main }
     }
 
     async fn start_watcher(&mut self, tables: &str) {
@@ -105,11 +101,7 @@ impl Fixture {
     }
 
     async fn address(&self, child: u32) -> String {
-        self.client.confirmed_wallet(&format!("deposits/{child}")).await.expect("a child").address
-    }
-
-    fn relayer_log(&self) -> String {
-        fs::read_to_string(self.relayer.log()).expect("the log")
+        self.services.address(&format!("deposits/{child}")).await
     }
 
     /// Runs a subcommand of `transfer` as the initiator.
@@ -165,9 +157,7 @@ impl Fixture {
         condition: impl Fn(&TransferStatus) -> bool,
     ) -> TransferStatus {
         let id: RequestId = shown["transfer_id"].as_str().expect("an id").parse().expect("hex");
-        let status = self.client.watch_transfer(id, TIMEOUT, &condition).await.expect("a status");
-        assert!(condition(&status), "{status:?}\n{}", self.relayer_log());
-        status
+        self.services.until(id, condition).await
     }
 
     async fn is_paid(&self, shown: &Value) -> TransferStatus {

@@ -8,7 +8,8 @@ use std::{
 };
 
 use cli::{
-    local::{Key, LocalCluster},
+    args::ClusterInitArgs,
+    local::{Key, LocalCluster, free_address},
     people,
     sample::{self, SampleWallet},
     transactions::solana::transfer,
@@ -84,11 +85,55 @@ fn rest_after(started: Instant) -> Duration {
     (started.elapsed() * 8).min(Duration::from_secs(1))
 }
 
-/// The files of a new cluster, none of whose services runs yet.
+/// Describes a cluster without keys, in a temporary directory. By default it has three nodes and
+/// one coordinator on SQLite.
+pub(crate) struct ClusterBuilder {
+    args: ClusterInitArgs,
+    coordinator_tables: String,
+    dir: tempfile::TempDir,
+}
+
+impl ClusterBuilder {
+    pub(crate) fn new() -> Self {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let args = ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"));
+        Self { args, coordinator_tables: String::new(), dir }
+    }
+
+    /// Changes the arguments of `cluster init`.
+    pub(crate) fn init(mut self, edit: impl FnOnce(&mut ClusterInitArgs)) -> Self {
+        edit(&mut self.args);
+        self
+    }
+
+    /// Adds tables to the first coordinator's configuration.
+    pub(crate) fn coordinator(mut self, tables: &str) -> Self {
+        self.coordinator_tables += tables;
+        self
+    }
+
+    /// Creates the cluster's files, and starts nothing.
+    pub(crate) fn stopped(self) -> (LocalCluster, tempfile::TempDir) {
+        let cluster =
+            LocalCluster::create_as(Path::new(QUORATE), &self.args, false).expect("a cluster");
+        if !self.coordinator_tables.is_empty() {
+            cluster.configure_coordinator(&self.coordinator_tables).expect("the configuration");
+        }
+        (cluster, self.dir)
+    }
+
+    /// Starts the cluster, with small pools.
+    pub(crate) async fn start(self) -> (LocalCluster, tempfile::TempDir) {
+        let (mut cluster, dir) = self.stopped();
+        shrink_pools(&cluster);
+        cluster.start().await.expect("all services come up");
+        (cluster, dir)
+    }
+}
+
+/// The files of a default cluster, none of whose services runs yet.
 pub(crate) fn stopped_cluster() -> (LocalCluster, tempfile::TempDir) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
-    (cluster.expect("a cluster"), dir)
+    ClusterBuilder::new().stopped()
 }
 
 /// Gives every node pools of [`POOL_ENTRIES`] from its next start.
@@ -107,18 +152,9 @@ pub(crate) fn set_pool_entries(config: &Path, entries: u32) {
     }
 }
 
-/// A running cluster without keys.
+/// A running default cluster without keys.
 pub(crate) async fn start_cluster() -> (LocalCluster, tempfile::TempDir) {
-    start_cluster_with("").await
-}
-
-/// A running cluster without keys, with these tables in the coordinator's configuration.
-pub(crate) async fn start_cluster_with(tables: &str) -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, dir) = stopped_cluster();
-    cluster.configure_coordinator(tables).expect("the configuration");
-    shrink_pools(&cluster);
-    cluster.start().await.expect("all services come up");
-    (cluster, dir)
+    ClusterBuilder::new().start().await
 }
 
 /// Waits until at least `count` nodes have confirmed a key, which they do in their next status.

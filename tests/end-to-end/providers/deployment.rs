@@ -1,6 +1,11 @@
 //! A cluster whose relayer and watcher reach their chain only through proxies.
 
-use std::{collections::BTreeSet, env, fs, time::Duration};
+use std::{
+    collections::BTreeSet,
+    env,
+    ops::{Deref, DerefMut},
+    time::Duration,
+};
 
 use alloy_primitives::{Address, keccak256};
 use bitcoin::{
@@ -9,32 +14,27 @@ use bitcoin::{
     secp256k1::{Message, Secp256k1, SecretKey},
 };
 use cli::{
-    local::{LocalCluster, relayer::LocalRelayer},
     people,
     sample::INITIATOR,
     transactions::{TOKEN_GAS, ethereum},
 };
 use ed25519_dalek::SigningKey;
-use quorate_client::{
-    Client, DepositAddresses, Order, PublicKey, RequestId, Transfer, TransferStatus,
-};
+use quorate_client::{DepositAddresses, Order, PublicKey, RequestId, Transfer};
 use quorate_policy::{chain::Chain, transaction::assemble};
 use serde_json::{Value, json};
 
 use super::chain::TestChain;
 use crate::{
-    chain_services::{TOP_UP, create_gas_station, create_relayer},
+    chain_services::RelayedCluster,
     relayer::proxy::{Profile, Proxy},
-    watched::{LEAKED, Watched, import_leaked_key},
-    world::start_cluster_with,
+    watched::{LEAKED, import_leaked_key},
+    world::ClusterBuilder,
 };
 
 /// The longest wait for one transfer, which may be queued behind all others.
 const TIMEOUT: Duration = Duration::from_secs(1_800);
-/// The backend and the relayer share a certificate, and so a rate limit. On a busy machine, the
-/// default timeouts would discard most signatures of a debug build.
-const COORDINATOR: &str = "[limits]\nrequests_per_second = 100000\nburst = 100000\n\
-    [signing]\nanswer_timeout = \"60s\"\nlate_after = \"60s\"\n[links]\nheartbeat_timeout = \"2m\"\n";
+/// The backend and the relayer share a certificate, and so a rate limit.
+const RATE_LIMIT: &str = "[limits]\nrequests_per_second = 100000\nburst = 100000\n";
 
 /// Returns the number in `QUORATE_SWEEPS`, or else the default.
 pub(crate) fn sweep_count(default: u32) -> u32 {
@@ -64,12 +64,9 @@ impl Provider {
 
 /// It has the wallets `hot` and `deposits`. Dropping it kills all processes.
 pub(crate) struct Deployment {
-    pub(crate) relayer: LocalRelayer,
-    pub(crate) watcher: Watched,
+    pub(crate) services: RelayedCluster,
     pub(crate) providers: Vec<Provider>,
     pub(crate) chain: TestChain,
-    pub(crate) cluster: LocalCluster,
-    pub(crate) client: Client,
     /// Addresses that belong to no wallet.
     pub(crate) customers: DepositAddresses,
     /// The size of the workload.
@@ -80,7 +77,20 @@ pub(crate) struct Deployment {
     pub(crate) watcher_tables: String,
     chain_id: &'static str,
     initiator: SigningKey,
-    _dir: tempfile::TempDir,
+}
+
+impl Deref for Deployment {
+    type Target = RelayedCluster;
+
+    fn deref(&self) -> &RelayedCluster {
+        &self.services
+    }
+}
+
+impl DerefMut for Deployment {
+    fn deref_mut(&mut self) -> &mut RelayedCluster {
+        &mut self.services
+    }
 }
 
 impl Deployment {
@@ -97,13 +107,15 @@ impl Deployment {
         edit: impl FnOnce(String) -> String,
     ) -> Option<Self> {
         let chain = TestChain::start(chain_id).await?;
-        let (mut cluster, dir) = start_cluster_with(COORDINATOR).await;
+        let builder = ClusterBuilder::new().coordinator(RATE_LIMIT);
+        let mut services = RelayedCluster::start(builder, TIMEOUT).await;
+        let cluster = &mut services.cluster;
         let key = match origin {
             KeyOrigin::Generated => {
                 cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key").public
             }
             KeyOrigin::Leaked => {
-                import_leaked_key(&mut cluster, "ecdsa").await;
+                import_leaked_key(cluster, "ecdsa").await;
                 let operator = cluster.client("operator").await.expect("an operator");
                 let key = operator.key("leaked").await.expect("the key");
                 PublicKey::decode(&key.public_package).expect("a public key")
@@ -116,26 +128,17 @@ impl Deployment {
             providers.push(Provider { relayer, watcher });
         }
         let deployment = Self {
-            relayer: create_relayer(&cluster),
-            watcher: Watched::create(&cluster).await,
-            client: cluster.client("client").await.expect("a client"),
             customers: DepositAddresses::new(key, chain_id, "m/9/*").expect("a range"),
             initiator: people::read_key(&cluster.layout().initiator_key()).expect("a key"),
             providers,
             chain,
-            cluster,
+            services,
             chain_id,
             sweeps: sweep_count(10),
             fee_cap: String::new(),
             watcher_tables: String::new(),
-            _dir: dir,
         };
-        let policy = edit(deployment.policy(&key_id)).replace('\'', "\"");
-        deployment
-            .cluster
-            .install_text(&deployment.cluster.made().sample, &policy)
-            .await
-            .expect("the policy");
+        deployment.install(&edit(deployment.policy(&key_id))).await;
         deployment.chain.fund(&deployment.address("hot").await, 10_000, 1 << 50).await;
         deployment.chain.fund(&deployment.address("deposits").await, 10_000, 0).await;
         Some(deployment)
@@ -145,8 +148,7 @@ impl Deployment {
     fn policy(&self, key_id: &str) -> String {
         let chain = self.chain_id;
         let (standard, token) = self.chain.token();
-        let mut text = self.cluster.made().sample.render() + &self.watcher.guardian();
-        text += &create_gas_station(&self.relayer);
+        let mut text = self.policy_with_services("wallets = ['hot', 'deposits']");
         for (id, paths) in
             [("hot", "path = 'm/0'"), ("deposits", "path = 'm/1'\nchildren = 'm/2/*'")]
         {
@@ -160,10 +162,8 @@ impl Deployment {
         }
         text + &format!(
             "[[asset]]\nchain = '{chain}'\nasset = '{standard}:{token}'\nname = 'USDT'\ndecimals = 6\n\
-             [[relayer]]\nid = 'relayer-1'\nkey = '{}'\nwallets = ['hot', 'deposits']\n\
              [[rule]]\nid = 'gas'\neffect = 'allow'\n\
-             match = {{ wallet = 'deposits', kind = 'transfer', to = 'allowlist', initiator = 'gas' }}\n",
-            self.relayer.public_key()
+             match = {{ wallet = 'deposits', kind = 'transfer', to = 'allowlist', initiator = 'gas' }}\n"
         )
     }
 
@@ -183,14 +183,10 @@ impl Deployment {
             }
             text
         };
-        self.relayer.configure(&(tables(|it| &it.relayer) + TOP_UP)).expect("written");
-        self.relayer.start().expect("a process");
+        self.services.start_relayer(&tables(|provider| &provider.relayer));
         let watch = format!("patience = \"1h\"\nlookahead = {}\n", self.sweeps);
-        self.watcher.start(&(watch + &tables(|it| &it.watcher) + &self.watcher_tables)).await;
-    }
-
-    pub(crate) async fn address(&self, wallet: &str) -> String {
-        self.client.confirmed_wallet(wallet).await.expect("a wallet").address
+        let watch = watch + &tables(|provider| &provider.watcher) + &self.watcher_tables;
+        self.services.watcher.start(&watch).await;
     }
 
     /// Lets later transfers pay the wallet's `max_fee`. A sweep's default cap follows the fee that
@@ -257,23 +253,13 @@ impl Deployment {
 
     /// Restarts the coordinator without its store, and waits until it has recovered.
     pub(crate) async fn lose_coordinator_store(&mut self) {
-        let Self { cluster, watcher, .. } = self;
+        let RelayedCluster { cluster, watcher, .. } = &mut self.services;
         cluster.crash_coordinator().expect("a running coordinator");
         cluster.lose_coordinator_store().expect("a store");
         cluster.start_coordinator().expect("a process");
 
         let has_recovered = async || watcher.client.wallets().await.is_ok_and(|all| all[0].ready);
         watcher.until("the coordinator has the policy and the key", has_recovered).await;
-    }
-
-    pub(crate) async fn until(
-        &self,
-        id: RequestId,
-        condition: impl Fn(&TransferStatus) -> bool,
-    ) -> TransferStatus {
-        let status = self.client.watch_transfer(id, TIMEOUT, &condition).await.expect("a status");
-        assert!(condition(&status), "{status:?}\n{}", self.relayer_log());
-        status
     }
 
     pub(crate) async fn has_problem(&self, id: RequestId, problem: &str) {
@@ -309,9 +295,5 @@ impl Deployment {
             }
         }
         assert!(unexpected.is_empty(), "{unexpected:#?}");
-    }
-
-    fn relayer_log(&self) -> String {
-        fs::read_to_string(self.relayer.log()).expect("the log")
     }
 }
