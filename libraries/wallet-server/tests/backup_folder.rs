@@ -33,6 +33,7 @@ on_both_databases!(
     a_restore_cancels_the_recovery_of_a_wallet_without_a_file,
     a_restore_updates_a_database_whose_key_is_in_the_vault,
     interrupted_ceremonies_cannot_fill_a_wallets_file,
+    no_backup_is_written_through_a_link,
 );
 
 /// A backup folder on a volume that can be unmounted.
@@ -115,6 +116,18 @@ async fn new_and_existing_wallets_sign_and_recover_after_a_restore(mut cluster: 
         next.recover(&cluster, &card).await.unwrap();
         next.pay(&cluster, "two", 1).await.unwrap();
     }
+}
+
+async fn no_backup_is_written_through_a_link(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let outside = volume.0.path().join("outside");
+    fs::write(&outside, "another file").unwrap();
+    std::os::unix::fs::symlink(&outside, volume.folder().join("alice.part")).unwrap();
+
+    Device::with_wallet(&cluster, "alice").await;
+
+    assert_eq!(fs::read(&outside).unwrap(), b"another file");
+    assert!(volume.file("alice").symlink_metadata().unwrap().is_file());
 }
 
 async fn a_refresh_that_is_aborted_at_any_write_leaves_a_wallet_that_signs(mut cluster: Cluster) {

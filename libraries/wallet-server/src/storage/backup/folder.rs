@@ -9,13 +9,14 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::io::{self, ErrorKind, Read as _};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::identity::IdentityPublic;
 use quorate_core::party::remote::is_valid_name;
+use quorate_file_guard::disk::replace_through;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
 
@@ -143,19 +144,11 @@ impl BackupFolder {
 
     /// A crash leaves the old content or the new one.
     fn replace_file(&self, name: &str, draft: &str, bytes: &[u8]) -> Result<()> {
-        let replace = || {
-            if bytes.len() as u64 > MAX_FILE_BYTES {
-                return Err(ErrorKind::FileTooLarge.into());
-            }
-            let draft = self.path.join(draft);
-            let mut file = private_file().truncate(true).open(&draft)?;
-            file.write_all(bytes)?;
-            file.sync_all()?;
-
-            fs::rename(draft, self.path.join(name))?;
-            File::open(&self.path)?.sync_all()
-        };
-        replace().map_err(self.failure(name))
+        if bytes.len() as u64 > MAX_FILE_BYTES {
+            return Err(self.failure(name)(ErrorKind::FileTooLarge.into()));
+        }
+        replace_through(&self.path.join(draft), &self.path.join(name), bytes)
+            .map_err(self.failure(name))
     }
 
     fn failure(&self, name: &str) -> impl Fn(io::Error) -> ServerError {
