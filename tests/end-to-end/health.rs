@@ -12,9 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cli::{
-    local::{LocalCluster, free_address, scrape},
-};
+use cli::local::{LocalCluster, free_address, scrape};
 use quorate_core::identity::ExchangeKey;
 use quorate_testkit::disk::SmallDisk;
 use quorate_testkit::wait::eventually;
