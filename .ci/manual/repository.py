@@ -19,7 +19,7 @@ CONFIG_PAGES = {
     "signer-node/node.full.toml": "docs/reference/config/node.md",
     "coordinator/coordinator.full.toml": "docs/reference/config/coordinator.md",
     "chain-services/relayer/relayer.full.toml": "docs/reference/config/relayer.md",
-    "chain-services/relayer/watcher.full.toml": "docs/reference/config/watcher.md",
+    "chain-services/watcher/watcher.full.toml": "docs/reference/config/watcher.md",
 }
 FUZZ_TARGETS = "docs/internals/fuzz-targets.md"
 MUTANTS = "docs/internals/mutant-list.md"

@@ -23,7 +23,7 @@ const CONFIGURATIONS: [&str; 4] = [
     "signer-node/node.full.toml",
     "coordinator/coordinator.full.toml",
     "chain-services/relayer/relayer.full.toml",
-    "chain-services/relayer/watcher.full.toml",
+    "chain-services/watcher/watcher.full.toml",
 ];
 
 /// Returns the path and text of the README, every page under `docs/` and the annotated examples.

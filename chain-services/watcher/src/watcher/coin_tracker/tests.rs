@@ -47,7 +47,7 @@ async fn watch_addresses(
         Ok((follower, addresses::load(tx, CHAIN, &BTreeSet::new())?))
     };
     let (follower, accounts) = database.transact(fill).await.unwrap();
-    let policy = include_bytes!("../../../../../../examples/policies/tiers.toml");
+    let policy = include_bytes!("../../../../../examples/policies/tiers.toml");
     let directory = Directory {
         chain: CHAIN,
         quorum: 1,

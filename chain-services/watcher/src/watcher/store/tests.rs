@@ -45,7 +45,7 @@ fn with_journal(test: impl FnOnce(&Journal<'_>)) {
     assert_eq!(followers::register(&tx, &endpoints).unwrap(), [HONEST, LIAR]);
     let range = addresses::range(&tx, CHAIN, "main", KEY, false, 1).unwrap().id;
     addresses::add(&tx, CHAIN, range, 1, &[derived(0, OWN.to_string())]).unwrap();
-    let policy = include_bytes!("../../../../../../examples/policies/tiers.toml");
+    let policy = include_bytes!("../../../../../examples/policies/tiers.toml");
     let directory = Directory {
         chain: CHAIN,
         quorum: 2,

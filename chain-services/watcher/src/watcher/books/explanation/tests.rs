@@ -38,7 +38,7 @@ fn report(tx: &Tx<'_>, directory: &Directory, height: u64, movements: Vec<Moveme
 /// Code at a delegated address can send its coins during any transaction, even a signed one.
 #[test]
 fn a_traced_loss_raises_an_alert_whoever_sent_the_transaction() {
-    let policy = include_bytes!("../../../../../../../examples/policies/tiers.toml");
+    let policy = include_bytes!("../../../../../../examples/policies/tiers.toml");
     let directory = Directory {
         chain: CHAIN,
         quorum: 1,

@@ -60,9 +60,9 @@ fn secret_files_must_be_private_and_stay_out_of_messages() {
 /// Joins the two example files, from which the manual's reference is generated.
 fn full_example() -> String {
     const CHAIN: &str = "[chain.mainnet]";
-    let (_, watcher) = include_str!("../../../watcher.full.toml").split_once(CHAIN).unwrap();
+    let (_, watcher) = include_str!("../../../watcher/watcher.full.toml").split_once(CHAIN).unwrap();
     let (chain_keys, tables) = watcher.split_once("[watch]").unwrap();
-    let relayer = include_str!("../../../relayer.full.toml");
+    let relayer = include_str!("../../../relayer/relayer.full.toml");
     format!("{}[watch]{tables}", relayer.replace(CHAIN, &format!("{CHAIN}{chain_keys}")))
 }
 
@@ -89,9 +89,9 @@ fn the_examples_name_every_key_and_table() {
     const OTHER_LITERALS: [&str; 3] = ["", "authorization", "info"];
     let parsers = [
         include_str!("../settings.rs"),
-        include_str!("../watcher/settings.rs"),
-        include_str!("../../chains/settings.rs"),
-        include_str!("../../chains/settings/endpoint.rs"),
+        include_str!("watch.rs"),
+        include_str!("../../../access/src/settings.rs"),
+        include_str!("../../../access/src/settings/endpoint.rs"),
     ];
     let example = full_example();
     let named: Vec<&str> = example

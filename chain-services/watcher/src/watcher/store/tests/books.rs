@@ -34,7 +34,7 @@ impl<'a> Books<'a> {
         tx.execute_batch(SCHEMA).unwrap();
         migrate(&tx).unwrap();
         followers::register(&tx, &["a", "b", "c"].map(|name| (chain, name.to_owned()))).unwrap();
-        let policy = include_bytes!("../../../../../../../examples/policies/tiers.toml");
+        let policy = include_bytes!("../../../../../../examples/policies/tiers.toml");
         let directory = Directory {
             chain,
             quorum: 2,

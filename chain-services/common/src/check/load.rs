@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn the_reference_lists_the_defaults_and_their_load() {
-        let page = include_str!("../../../../../docs/reference/relayer.md").replace(',', "");
+        let page = include_str!("../../../../docs/reference/relayer.md").replace(',', "");
         let evm = [1, 8_453, 42_161, 137, 56].map(Chain::Ethereum);
         let others = ["bitcoin:mainnet", "solana:mainnet", "tron:mainnet"];
         for chain in evm.into_iter().chain(others.map(|id| Chain::parse(id).unwrap())) {

@@ -321,7 +321,7 @@ mod tests {
 
     #[test]
     fn a_cap_that_pays_no_token_transfer_fails_only_a_wallet_with_tokens() {
-        let text = include_str!("../../../../examples/policies/tiers.toml");
+        let text = include_str!("../../../examples/policies/tiers.toml");
         let coins = Document::parse(text.as_bytes()).unwrap();
         let text =
             text.replacen(r#"kinds   = ["transfer"]"#, "kinds = ['transfer', 'erc20_transfer']", 1);
