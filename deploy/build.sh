@@ -150,7 +150,7 @@ continuation() { sed 's/^$/./; s/^/ /' "$1"; }
 # Builds the tree that is installed below /usr or /usr/local.
 make_tree() {
   local share=$1/share file
-  local configs=(signer-node/node.full.toml coordinator/coordinator.full.toml chain-services/relayer/{relayer,watcher}.full.toml)
+  local configs=(signer-node/node.full.toml coordinator/coordinator.full.toml chain-services/{relayer/relayer,watcher/watcher}.full.toml)
   mkdir -p "$1/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,quorate/examples}
   "$gnu-strip" --remove-section=.comment --remove-section=.note -o "$1/bin/quorate" "$binary"
   "$gnu-strip" --remove-section=.comment --remove-section=.note -o "$1/bin/quorate-node" "$node_binary"

@@ -20,7 +20,7 @@ use quorate_policy::{
     intent::SignedIntent,
     time::{format_utc, instant::parse_instant},
 };
-use quorate_relayer::parse_gate_question;
+use quorate_risk::parse_gate_question;
 use serde_json::{Value, json};
 
 const MAX_BODY: usize = 2048;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::U512;
 use libfuzzer_sys::fuzz_target;
 use quorate_policy::chain::Asset;
-use quorate_relayer::{ReserveProof, ReserveReport};
+use quorate_watcher::{ReserveProof, ReserveReport};
 use serde_json::Value;
 
 /// A proof with every ownership message that was signed.

@@ -2,6 +2,6 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quorate_relayer::fuzz_replies;
+use quorate_chain_access::fuzzing::fuzz_replies;
 
 fuzz_target!(|bytes: &[u8]| fuzz_replies("tron", bytes));

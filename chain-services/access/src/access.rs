@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_policy::chain::Chain;
 
-use crate::chains::{
+use crate::{
     configured::Chains,
     rpc::{Endpoints, RpcError},
     settings::{ChainSettings, RpcSettings},
@@ -32,9 +32,14 @@ impl From<RpcError> for ChainError {
 
 /// The endpoints of one or more chains.
 #[derive(Debug)]
-pub struct ChainAccess(pub(crate) Vec<Arc<ChainSettings>>);
+pub struct ChainAccess(Vec<Arc<ChainSettings>>);
 
 impl ChainAccess {
+    /// Uses the chains of a configuration file.
+    pub const fn new(chains: Vec<Arc<ChainSettings>>) -> Self {
+        Self(chains)
+    }
+
     /// Uses these URLs. Where a chain has several, most must agree.
     ///
     /// # Errors
@@ -57,7 +62,8 @@ impl ChainAccess {
         self.0.iter().any(|settings| settings.chain == chain)
     }
 
-    pub(crate) fn open(&self, chain: Chain) -> Result<(Arc<ChainSettings>, Endpoints), ChainError> {
+    /// Returns the settings and the endpoints of a chain.
+    pub fn open(&self, chain: Chain) -> Result<(Arc<ChainSettings>, Endpoints), ChainError> {
         let found = Chains::of(&self.0).map_err(ChainError::Invalid)?.get(chain);
         let missing = || format!("no RPC endpoint for {chain}; add --rpc {chain}=URL");
         found.ok_or_else(|| ChainError::Invalid(missing()))

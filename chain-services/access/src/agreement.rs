@@ -1,7 +1,7 @@
 //! Combines the endpoints' views of many jobs. Each job is decided by itself, so endpoints that
 //! differ about a recent transaction do not delay the others.
 
-use crate::chains::{
+use crate::{
     driver::Progress,
     rpc::{Endpoint, Endpoints, RpcError, too_few},
 };
@@ -72,7 +72,7 @@ mod tests {
     use quorate_policy::amount::Amount;
 
     use super::*;
-    use crate::chains::driver::{Inclusion, Problem};
+    use crate::driver::{Inclusion, Problem};
 
     #[test]
     fn no_single_endpoint_decides() {

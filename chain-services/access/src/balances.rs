@@ -7,7 +7,7 @@ use quorate_policy::{
     chain::{Address, Asset},
 };
 
-use crate::chains::{
+use crate::{
     bitcoin::{self, BitcoinBalances},
     changes::InnerTransfer,
     directory::Directory,
@@ -21,21 +21,22 @@ use crate::chains::{
 
 /// The block after which balances are wanted.
 #[derive(Clone, Debug)]
-pub(crate) struct BlockRef {
-    pub(crate) height: u64,
+pub struct BlockRef {
+    /// Its height.
+    pub height: u64,
     /// `None` for a final block, which its height identifies.
-    pub(crate) hash: Option<String>,
+    pub hash: Option<String>,
 }
 
 /// The balances that one endpoint reports.
 #[derive(Clone, Debug)]
-pub(crate) struct Reading {
+pub struct Reading {
     /// Each amount is the balance after some block in this range.
-    pub(crate) heights: RangeInclusive<u64>,
+    pub heights: RangeInclusive<u64>,
     /// The hash of that block, if the range is one block and the endpoint names it.
-    pub(crate) hash: Option<String>,
+    pub hash: Option<String>,
     /// One for each pair; `None` if the token does not report a balance.
-    pub(crate) amounts: Vec<Option<Amount>>,
+    pub amounts: Vec<Option<Amount>>,
 }
 
 enum Source {
@@ -47,13 +48,14 @@ enum Source {
 
 /// The balances at one endpoint. Its clones share what they learn about the endpoint's limits.
 #[derive(Clone)]
-pub(crate) struct BalanceReader {
+pub struct BalanceReader {
     endpoint: Endpoint,
     source: Arc<Source>,
 }
 
 impl BalanceReader {
-    pub(crate) fn new(endpoint: Endpoint, settings: &ChainSettings) -> Self {
+    /// Chooses the reader of the chain's family.
+    pub fn new(endpoint: Endpoint, settings: &ChainSettings) -> Self {
         // At this priority, only a rate limit pauses the endpoint for its other users.
         let own = || endpoint.with_priority(Priority::Search);
         let source = match families::name(settings.chain) {
@@ -66,7 +68,7 @@ impl BalanceReader {
     }
 
     /// Returns the most pairs that one [`Self::read`] should be given.
-    pub(crate) fn batch_size(&self) -> usize {
+    pub fn batch_size(&self) -> usize {
         match *self.source {
             Source::Bitcoin(_) => bitcoin::MAX_SCRIPTS,
             Source::Evm(..) => evm::MAX_BALANCES,
@@ -76,7 +78,7 @@ impl BalanceReader {
     }
 
     /// Returns the calls that a read of this many pairs takes, with the limits that are known now.
-    pub(crate) fn calls(&self, pairs: usize) -> u32 {
+    pub fn calls(&self, pairs: usize) -> u32 {
         let calls = match &*self.source {
             Source::Bitcoin(_) | Source::Solana(_) => pairs.div_ceil(self.batch_size()),
             Source::Evm(balances, _) => balances.calls(pairs),
@@ -87,13 +89,13 @@ impl BalanceReader {
 
     /// Returns whether [`Self::read`] asks for the given block, which an endpoint may ignore.
     /// Otherwise it reads the final state, or on Bitcoin the newest.
-    pub(crate) fn has_history(&self) -> bool {
+    pub fn has_history(&self) -> bool {
         matches!(*self.source, Source::Evm(..))
     }
 
     /// Reads the balance of each address and asset. If the endpoint has deleted the block's state,
     /// the error has the class `Pruned`.
-    pub(crate) async fn read(
+    pub async fn read(
         &self,
         pairs: &[(Address, Asset)],
         at: &BlockRef,
@@ -109,7 +111,7 @@ impl BalanceReader {
 
     /// Returns the coins that contracts moved from or to watched addresses in a block, sorted, or
     /// `None` if the endpoint cannot tell. On Bitcoin and Solana, a block's changes are complete.
-    pub(crate) async fn inner_transfers(
+    pub async fn inner_transfers(
         &self,
         height: u64,
         hash: &str,

@@ -8,7 +8,7 @@ mod blocks;
 pub(super) mod capabilities;
 mod coins;
 mod fees;
-pub(crate) mod holdings;
+pub mod holdings;
 mod node;
 mod planner;
 mod scan;
@@ -16,8 +16,8 @@ mod scan_queue;
 mod selection;
 mod shared_chain;
 mod spends;
-#[cfg(test)]
-pub(crate) mod test_node;
+#[cfg(any(test, feature = "testing"))]
+pub mod test_node;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -31,8 +31,8 @@ use quorate_policy::{
     chain::{Address, Asset, Chain},
 };
 
-pub(crate) use self::{
-    balances::BitcoinBalances,
+pub(crate) use self::balances::BitcoinBalances;
+pub use self::{
     blocks::{BitcoinBlock, BitcoinBlocks, WatchedCoin},
     scan::MAX_SCRIPTS,
 };
@@ -44,7 +44,7 @@ use self::{
     spends::{KeyState, Spend, SpendFinder},
     transaction::{AttemptTransaction, Keys},
 };
-use crate::chains::{
+use crate::{
     driver::{Account, Driver, DriverFactory, Inclusion, Job, Plan, Problem, Progress, Workload},
     obstacle::saturating_u64,
     rpc::RpcError,

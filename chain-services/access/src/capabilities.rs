@@ -11,7 +11,7 @@ use quorate_policy::{
     document::Document,
 };
 
-use crate::chains::{
+use crate::{
     bitcoin,
     directory::Directory,
     evm, families,
@@ -26,16 +26,20 @@ use crate::chains::{
 pub(super) const RECENT_DEPTH: u64 = 4;
 
 /// The names of the capabilities that decide whether a contract's deposit is explained.
-pub(crate) const OLD_STATE: &str = "old state";
-pub(crate) const RECENT_STATE: &str = "state of the last 25 minutes";
-pub(crate) const TRACES: &str = "traces";
+pub const OLD_STATE: &str = "old state";
+/// See [`OLD_STATE`].
+pub const RECENT_STATE: &str = "state of the last 25 minutes";
+/// See [`OLD_STATE`].
+pub const TRACES: &str = "traces";
 /// The age of the state that [`RECENT_STATE`] stands for: that of 128 blocks on Ethereum.
-pub(crate) const RECENT_STATE_AGE: Duration = Duration::from_secs(25 * 60);
+pub const RECENT_STATE_AGE: Duration = Duration::from_secs(25 * 60);
 
 /// The kind of service that uses an endpoint. An observer needs what a relayer needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Service {
+pub enum Service {
+    /// It sends and tracks transactions.
     Relayer,
+    /// It reads whole blocks and balances.
     Watcher,
 }
 
@@ -53,7 +57,7 @@ pub struct Capability {
 }
 
 /// Tests each capability that matters on the endpoint's chain. Reading a block needs the policy.
-pub(crate) async fn check(
+pub async fn check(
     endpoint: &Endpoint,
     settings: &ChainSettings,
     service: Service,

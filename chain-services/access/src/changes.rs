@@ -11,7 +11,7 @@ use quorate_policy::{
 use quorate_proto::books::SignedAmount;
 use serde::{Deserialize, Serialize};
 
-use crate::chains::{
+use crate::{
     directory::Directory,
     movement::{Block, Movement, MovementKind},
 };
@@ -19,8 +19,10 @@ use crate::chains::{
 /// The cause of a [`BalanceChange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Cause {
+pub enum Cause {
+    /// A payment from or to the address.
     Transfer,
+    /// The fee of a transaction.
     Fee,
     /// Coins locked in a Solana account, or returned from one.
     Rent,
@@ -33,56 +35,67 @@ pub(crate) enum Cause {
 /// A change of one watched address's balance, never zero. A transfer between two watched addresses
 /// is two changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BalanceChange {
-    pub(crate) address: Address,
-    pub(crate) asset: Asset,
-    pub(crate) amount: SignedAmount,
-    pub(crate) cause: Cause,
+pub struct BalanceChange {
+    /// The watched address.
+    pub address: Address,
+    /// The coin or token.
+    pub asset: Asset,
+    /// Negative for a loss.
+    pub amount: SignedAmount,
+    /// The reason for the change.
+    pub cause: Cause,
     /// As in a movement.
-    pub(crate) transaction: String,
+    pub transaction: String,
     /// The sender of a gain, or the recipient of a loss.
-    pub(crate) counterparty: Option<Address>,
+    pub counterparty: Option<Address>,
     /// The position, among the block's movements, of the deposit that reports this gain.
-    pub(crate) deposit: Option<usize>,
+    pub deposit: Option<usize>,
 }
 
 /// A watched address that a transaction names in its data or events. A contract may have paid it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Mention {
-    pub(crate) address: Address,
+pub struct Mention {
+    /// The watched address.
+    pub address: Address,
     /// That transaction, if a watched address sent it and its input names the address.
-    pub(crate) own_transaction: Option<String>,
+    pub own_transaction: Option<String>,
 }
 
 /// Coins that a contract sent to or from a watched address, in a call that was not reverted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct InnerTransfer {
+pub struct InnerTransfer {
     /// Empty for a validator's withdrawal, which has no sender either.
-    pub(crate) transaction: String,
+    pub transaction: String,
     /// The sender of the transaction.
-    pub(crate) origin: Address,
-    pub(crate) from: Address,
-    pub(crate) to: Address,
-    pub(crate) amount: Amount,
+    pub origin: Address,
+    /// The account that lost the coins.
+    pub from: Address,
+    /// The account that gained them.
+    pub to: Address,
+    /// In base units.
+    pub amount: Amount,
 }
 
 /// Adds the movements and changes of one transaction to its block.
-pub(crate) struct ChangeLog<'a> {
-    pub(crate) directory: &'a Directory,
-    pub(crate) transaction: String,
-    pub(crate) block: &'a mut Block,
+pub struct ChangeLog<'a> {
+    /// The watched addresses.
+    pub directory: &'a Directory,
+    /// The transaction's hash or signature.
+    pub transaction: String,
+    /// The block that is being read.
+    pub block: &'a mut Block,
 }
 
 impl ChangeLog<'_> {
     /// Returns the movement's position in the block.
-    pub(crate) fn add_movement(&mut self, movement: Movement) -> usize {
+    pub fn add_movement(&mut self, movement: Movement) -> usize {
         let position = self.block.movements.len();
         self.block.movements.push(movement);
         position
     }
 
     /// Adds a change, unless it is zero or its address is not watched.
-    pub(crate) fn add(
+    pub fn add(
         &mut self,
         address: Address,
         (asset, amount): (Asset, SignedAmount),
@@ -103,7 +116,7 @@ impl ChangeLog<'_> {
     }
 
     /// Adds each watched side of a transfer, and the deposit of a watched recipient.
-    pub(crate) fn add_transfer(
+    pub fn add_transfer(
         &mut self,
         (from, to): (Address, Option<Address>),
         value @ (asset, amount): (Asset, Amount),
@@ -122,7 +135,7 @@ impl ChangeLog<'_> {
 /// Describes each change as `ADDRESS AMOUNT [token] CAUSE [COUNTERPARTY] [#DEPOSIT]`.
 #[cfg(test)]
 pub(crate) fn describe(block: &Block, names: &[(Address, &str)]) -> Vec<String> {
-    crate::chains::fuzzing::assert_deposits_have_changes(block);
+    crate::fuzzing::assert_deposits_have_changes(block);
     let name = |address| names.iter().find(|it| it.0 == address).map_or("?", |it| it.1).to_owned();
     let line = |it: &BalanceChange| {
         let parts = [

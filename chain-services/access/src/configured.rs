@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use quorate_client::Client;
 use quorate_policy::{chain::Chain, wallet_selector::wallet_id};
 
-use crate::chains::{
+use crate::{
     driver::{Account, Driver, DriverFactory},
     families,
     rpc::{Endpoints, Priority},
@@ -15,7 +15,7 @@ use crate::chains::{
 
 /// The configured chains.
 #[derive(Debug)]
-pub(crate) struct Chains(BTreeMap<Chain, ConfiguredChain>);
+pub struct Chains(BTreeMap<Chain, ConfiguredChain>);
 
 #[derive(Clone, Debug)]
 struct ConfiguredChain {
@@ -26,14 +26,18 @@ struct ConfiguredChain {
 }
 
 /// An account with its driver.
-pub(crate) struct OpenAccount {
-    pub(crate) account: Account,
-    pub(crate) factory: DriverFactory,
-    pub(crate) driver: Box<dyn Driver>,
+pub struct OpenAccount {
+    /// The sending address.
+    pub account: Account,
+    /// The entry points of its chain's family.
+    pub factory: DriverFactory,
+    /// Its own driver.
+    pub driver: Box<dyn Driver>,
 }
 
 impl Chains {
-    pub(crate) fn of(chains: &[Arc<ChainSettings>]) -> Result<Self, String> {
+    /// Prepares the endpoints of each chain. Nothing is called yet.
+    pub fn of(chains: &[Arc<ChainSettings>]) -> Result<Self, String> {
         let open = |settings: &Arc<ChainSettings>| {
             let chain = settings.chain;
             let factory =
@@ -47,28 +51,28 @@ impl Chains {
         chains.iter().map(open).collect::<Result<_, _>>().map(Self)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Arc<ChainSettings>, &Endpoints)> {
+    /// Returns each chain's settings and endpoints.
+    pub fn iter(&self) -> impl Iterator<Item = (&Arc<ChainSettings>, &Endpoints)> {
         self.0.values().map(|it| (&it.settings, &it.endpoints))
     }
 
-    pub(crate) fn get(&self, chain: Chain) -> Option<(Arc<ChainSettings>, Endpoints)> {
+    /// Returns the settings and endpoints of one chain.
+    pub fn get(&self, chain: Chain) -> Option<(Arc<ChainSettings>, Endpoints)> {
         self.0.get(&chain).map(|it| (Arc::clone(&it.settings), it.endpoints.clone()))
     }
 
-    pub(crate) fn endpoints(&self) -> impl Iterator<Item = (Chain, &Endpoints)> {
+    /// Returns each chain's endpoints.
+    pub fn endpoints(&self) -> impl Iterator<Item = (Chain, &Endpoints)> {
         self.0.iter().map(|(chain, it)| (*chain, &it.endpoints))
     }
 
-    pub(crate) fn statuses(&self) -> impl Iterator<Item = (Chain, ChainStatus)> {
+    /// Returns each chain's latest readings.
+    pub fn statuses(&self) -> impl Iterator<Item = (Chain, ChainStatus)> {
         self.0.iter().map(|(chain, it)| (*chain, it.tracker.status()))
     }
 
     /// Creates the driver for the account with this selector.
-    pub(crate) async fn open(
-        &self,
-        client: &Client,
-        selector: &str,
-    ) -> Result<OpenAccount, String> {
+    pub async fn open(&self, client: &Client, selector: &str) -> Result<OpenAccount, String> {
         let wallet = client.reported_wallet(selector).await.map_err(|error| error.to_string())?;
         let chain = Chain::parse(&wallet.chain).map_err(|error| error.to_string())?;
         let Some(ConfiguredChain { settings, endpoints, factory, tracker }) =

@@ -15,58 +15,63 @@ use quorate_policy::{
 };
 
 use crate::{
-    chains::{
-        rpc::{Endpoint, Endpoints, IdentityCheck, RpcError},
-        settings::ChainSettings,
-        tracker::{ChainTracker, HeadSource},
-    },
+    rpc::{Endpoint, Endpoints, IdentityCheck, RpcError},
+    settings::ChainSettings,
     time::MonotonicTime,
+    tracker::{ChainTracker, HeadSource},
 };
 
 /// The longest time for which an account with unmined work makes no poll.
-pub(crate) const MAX_POLL_PAUSE: Duration = Duration::from_secs(60);
+pub const MAX_POLL_PAUSE: Duration = Duration::from_secs(60);
 
 /// The id of a transfer or attempt, or the digest of a conflict key.
-pub(crate) type Digest = [u8; 32];
+pub type Digest = [u8; 32];
 
 /// Sends a signed transaction to one endpoint. One that the endpoint already has is a success.
-pub(crate) type Broadcast = fn(Endpoint, Vec<u8>) -> BoxFuture<'static, Result<(), RpcError>>;
+pub type Broadcast = fn(Endpoint, Vec<u8>) -> BoxFuture<'static, Result<(), RpcError>>;
 
 /// The entry points of one chain family.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct DriverFactory {
-    pub(crate) identify: IdentityCheck,
-    pub(crate) broadcast: Broadcast,
-    pub(crate) head: HeadSource,
+pub struct DriverFactory {
+    /// Checks that an endpoint serves the chain.
+    pub identify: IdentityCheck,
+    /// Sends a signed transaction.
+    pub broadcast: Broadcast,
+    /// Follows the chain's newest block.
+    pub head: HeadSource,
     /// Whether a transaction that is never sent expires. Otherwise it holds up a nonce or coin.
-    pub(crate) has_expiring_attempts: bool,
+    pub has_expiring_attempts: bool,
     /// Creates the driver of one account. The error says why the account is unusable.
-    pub(crate) create: fn(Account) -> Result<Box<dyn Driver>, String>,
+    pub create: fn(Account) -> Result<Box<dyn Driver>, String>,
 }
 
 /// One sending address: a wallet's main address or one of its deposit addresses.
 #[derive(Clone, Debug)]
-pub(crate) struct Account {
+pub struct Account {
     /// The selector, key, path and address of the sender.
-    pub(crate) wallet: Wallet,
+    pub wallet: Wallet,
     /// The wallet's main address, which differs from `wallet` for a deposit address.
-    pub(crate) main: Wallet,
-    pub(crate) chain: Chain,
-    pub(crate) endpoints: Endpoints,
-    pub(crate) settings: Arc<ChainSettings>,
-    pub(crate) tracker: Arc<ChainTracker>,
+    pub main: Wallet,
+    /// Its chain.
+    pub chain: Chain,
+    /// The chain's endpoints, at this account's priority.
+    pub endpoints: Endpoints,
+    /// The chain's settings.
+    pub settings: Arc<ChainSettings>,
+    /// The state that all accounts of the chain share.
+    pub tracker: Arc<ChainTracker>,
 }
 
 impl Account {
     /// Returns whether an intent is for this account's chain and key. A wallet id can come to name
     /// others, and their chain says nothing about the intent.
-    pub(crate) fn matches(&self, intent: &Intent) -> bool {
+    pub fn matches(&self, intent: &Intent) -> bool {
         intent.chain == self.wallet.chain && intent.key_id == self.wallet.key_id
     }
 
     /// Returns the balance above which a job sweeps the wallet's deposit addresses, if it is a
     /// consolidation.
-    pub(crate) fn consolidation_threshold(&self, job: &Job) -> Option<Amount> {
+    pub fn consolidation_threshold(&self, job: &Job) -> Option<Amount> {
         let intent = job.transfer.intent();
         let threshold = consolidation_threshold(&intent.idempotency_key)?;
         let pays_itself =
@@ -75,25 +80,28 @@ impl Account {
     }
 
     /// Returns the pause up to which the intervals between its polls double.
-    pub(crate) fn longest_pause(&self) -> Duration {
+    pub fn longest_pause(&self) -> Duration {
         self.settings.replace_after.min(MAX_POLL_PAUSE).max(self.settings.poll_interval)
     }
 }
 
 /// The terms on which an account can send an asset now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Quote {
-    pub(crate) balance: Amount,
+pub struct Quote {
+    /// The account's balance of the asset.
+    pub balance: Amount,
     /// The lowest fee cap with which a transfer of the balance to the main address starts at the
     /// market's price.
-    pub(crate) fee: Amount,
+    pub fee: Amount,
     /// The coins that a transfer must leave or deposit besides its fee.
-    pub(crate) reserve: Amount,
-    pub(crate) block: u64,
+    pub reserve: Amount,
+    /// The height at which the balance was read.
+    pub block: u64,
 }
 
 /// Reads amounts for reports and fee caps. No decision about a round depends on them.
-pub(crate) trait AmountReader {
+pub trait AmountReader {
+    /// Returns the terms on which the account can send an asset now.
     fn quote<'a>(&'a mut self, asset: &'a Asset) -> BoxFuture<'a, Result<Quote, RpcError>>;
 
     /// Returns the fee of a top-up of this deposit address, on a chain where it can exceed the fee
@@ -118,7 +126,7 @@ pub(crate) trait AmountReader {
 }
 
 /// Reads the chain and builds transactions for one [`Account`].
-pub(crate) trait Driver: AmountReader + Send {
+pub trait Driver: AmountReader + Send {
     /// Returns the progress of each job, in order. Every job has an attempt in its own round or in
     /// an earlier one.
     ///
@@ -146,51 +154,56 @@ pub(crate) trait Driver: AmountReader + Send {
 
 /// One round of one transfer.
 #[derive(Clone, Debug)]
-pub(crate) struct Job {
+pub struct Job {
     /// The transfer id.
-    pub(crate) id: Digest,
-    pub(crate) round: u8,
-    pub(crate) transfer: Arc<SignedIntent>,
-    pub(crate) payment: Arc<TransferIntent>,
+    pub id: Digest,
+    /// The number of the round, from zero.
+    pub round: u8,
+    /// The transfer, as its initiator signed it.
+    pub transfer: Arc<SignedIntent>,
+    /// Its decoded payload.
+    pub payment: Arc<TransferIntent>,
     /// The time at which the initiator created the transfer.
-    pub(crate) created_ms: u64,
-    pub(crate) expires_ms: u64,
+    pub created_ms: u64,
+    /// The time at which the transfer expires.
+    pub expires_ms: u64,
     /// The highest fee of one attempt.
-    pub(crate) fee_cap: Amount,
+    pub fee_cap: Amount,
     /// Whether the core accepts a new attempt now: the policy allows one, none is being signed, and
     /// the pause after a refusal has passed.
-    pub(crate) may_attempt: bool,
+    pub may_attempt: bool,
     /// Whether this round will get no further attempt: the transfer has expired or is stopped, or a
     /// later round is waiting.
-    pub(crate) is_abandoned: bool,
+    pub is_abandoned: bool,
     /// Whether the transfer was stopped before its expiry, so that its attempts should not pay.
-    pub(crate) is_stopped: bool,
+    pub is_stopped: bool,
     /// Whether the nodes neither sign this round nor waive it.
-    pub(crate) is_unsignable: bool,
+    pub is_unsignable: bool,
     /// Whether the nodes may have signed attempts for which a restored coordinator has no signature.
-    pub(crate) has_lost_signature: bool,
+    pub has_lost_signature: bool,
     /// Whether it was relearnt after a restore, and keeps its conflict key while it waits for its
     /// repetition or for lost approvals.
-    pub(crate) is_on_hold: bool,
+    pub is_on_hold: bool,
     /// The conflict key that the first attempt has fixed.
-    pub(crate) conflict_key: Option<Digest>,
+    pub conflict_key: Option<Digest>,
     /// The attempts of this round, oldest first. The jobs of a batch share them.
-    pub(crate) attempts: Vec<Arc<AttemptRecord>>,
+    pub attempts: Vec<Arc<AttemptRecord>>,
     /// The attempts that the coordinator lists for earlier rounds, without their signatures.
-    pub(crate) earlier_attempts: Vec<Arc<AttemptRecord>>,
+    pub earlier_attempts: Vec<Arc<AttemptRecord>>,
     /// A hint for observers: the transaction that the relayer names as having used the conflict key.
-    pub(crate) reported_hash: Option<String>,
+    pub reported_hash: Option<String>,
     /// The result of the latest [`Driver::inspect`].
-    pub(crate) progress: Progress,
+    pub progress: Progress,
 }
 
 impl Job {
-    pub(crate) fn is_signing(&self) -> bool {
+    /// Returns whether an attempt waits for its signature.
+    pub fn is_signing(&self) -> bool {
         self.attempts.iter().any(|attempt| attempt.state == AttemptState::Signing)
     }
 
     /// Returns the newest signed attempt and its rejection, if it has one.
-    pub(crate) fn rejection(&self) -> Option<(&AttemptRecord, &RpcError)> {
+    pub fn rejection(&self) -> Option<(&AttemptRecord, &RpcError)> {
         let newest = self.attempts.iter().rfind(|attempt| attempt.signed().is_some())?;
         Some((newest, newest.rejection.as_ref()?))
     }
@@ -198,49 +211,57 @@ impl Job {
 
 /// An attempt in the journal.
 #[derive(Clone, Debug)]
-pub(crate) struct AttemptRecord {
+pub struct AttemptRecord {
     /// The request id.
-    pub(crate) id: Digest,
+    pub id: Digest,
     /// The unsigned transaction.
-    pub(crate) transaction: Vec<u8>,
-    pub(crate) number: u8,
+    pub transaction: Vec<u8>,
+    /// Its number in the round, on a chain that numbers attempts; otherwise zero.
+    pub number: u8,
     /// The transfer id and conflict key of each payment, in order.
-    pub(crate) claims: Vec<(Digest, Digest)>,
-    pub(crate) created_ms: u64,
-    pub(crate) state: AttemptState,
+    pub claims: Vec<(Digest, Digest)>,
+    /// The time at which the relayer created it.
+    pub created_ms: u64,
+    /// Whether it is signed.
+    pub state: AttemptState,
     /// Whether the endpoints have accepted it, and not rejected it since.
-    pub(crate) is_accepted: bool,
+    pub is_accepted: bool,
     /// The error with which a quorum rejected its latest broadcast. The attempt can still be paid.
-    pub(crate) rejection: Option<RpcError>,
+    pub rejection: Option<RpcError>,
 }
 
 /// The signing state of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum AttemptState {
+pub enum AttemptState {
+    /// The coordinator has yet to answer.
     Signing,
     /// The coordinator reports no signature. It may be lying, so the attempt can still be paid.
     Refused {
         /// Whether another request holds the conflict key.
         is_conflict: bool,
     },
+    /// The nodes have signed it.
     Signed(SignedTransaction),
 }
 
 /// A signed transaction and its hash in the chain's notation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SignedTransaction {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) hash: String,
+pub struct SignedTransaction {
+    /// The bytes to broadcast.
+    pub bytes: Vec<u8>,
+    /// The hash, or on Solana the signature.
+    pub hash: String,
 }
 
 impl AttemptRecord {
     /// Returns the attempt's age by the wall clock. A date in the future counts like one in the
     /// past, so that an attempt made while the clock was ahead does not stay new.
-    pub(crate) const fn age_ms(&self, now_ms: u64) -> u64 {
+    pub const fn age_ms(&self, now_ms: u64) -> u64 {
         now_ms.abs_diff(self.created_ms)
     }
 
-    pub(crate) const fn signed(&self) -> Option<&SignedTransaction> {
+    /// Returns its transaction, once it is signed.
+    pub const fn signed(&self) -> Option<&SignedTransaction> {
         match &self.state {
             AttemptState::Signed(signed) => Some(signed),
             AttemptState::Signing | AttemptState::Refused { .. } => None,
@@ -250,7 +271,7 @@ impl AttemptRecord {
 
 /// The state of a round on the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub enum Progress {
     /// The conflict key is unused.
     Pending,
     /// The conflict key is used and no payment is known, but that is not final.
@@ -266,46 +287,67 @@ pub(crate) enum Progress {
 
 /// A transaction in a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Inclusion {
-    pub(crate) hash: String,
-    pub(crate) block: u64,
+pub struct Inclusion {
+    /// The transaction's hash.
+    pub hash: String,
+    /// The block's height.
+    pub block: u64,
     /// The fee paid; in a batch, this transfer's share.
-    pub(crate) fee: Amount,
+    pub fee: Amount,
 }
 
 /// The reason that a transfer is blocked or unpaid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Problem {
+pub enum Problem {
+    /// The sender cannot pay the fee.
     NoGas,
+    /// The sender cannot pay the amount.
     NoFunds,
+    /// The market's fee exceeds the transfer's cap.
     FeeAboveCap,
     /// A rolling limit has no room for the fee of the next attempt.
     LimitSpent,
+    /// The transaction would fail.
     WouldRevert,
+    /// An earlier nonce is unused.
     NonceGap,
     /// A relearnt transfer that is on hold has an earlier nonce, its batch or the coins.
     BehindRelearnt,
+    /// Too few endpoints answer.
     RpcUnavailable,
+    /// No answer has a quorum.
     RpcDisagree,
+    /// The transaction was mined, and failed.
     Reverted,
+    /// The transaction succeeded, but the token reported no transfer.
     NoTokenTransfer,
+    /// Another transaction has used the conflict key.
     ConflictKeyUsed,
     /// The wallet's own cancellation has used the conflict key.
     Cancelled,
+    /// The transfer or its transaction has expired.
     Expired,
+    /// The round can get no further attempt.
     AttemptsExhausted,
+    /// The endpoints refuse the signed transaction.
     Rejected,
+    /// The sender's coins are too recent to spend.
     AwaitingConfirmations,
+    /// The offered fee is a guess, and a block has left the transaction out.
     NoFeeEstimate,
+    /// The endpoints limit the relayer's calls.
     RateLimited,
+    /// The chain has no new blocks.
     ChainStalled,
+    /// It waits for other work of the account.
     Queued,
+    /// The deposit address did not get its gas.
     TopUpFailed,
 }
 
 impl Problem {
     /// Returns the problem of a job whose chain cannot be read.
-    pub(crate) const fn of_rpc_error(error: &RpcError) -> Self {
+    pub const fn of_rpc_error(error: &RpcError) -> Self {
         match error {
             RpcError::Disagreement(_) => Self::RpcDisagree,
             RpcError::RateLimited(_) => Self::RateLimited,
@@ -314,7 +356,7 @@ impl Problem {
     }
 
     /// Returns the name in reports and metrics.
-    pub(crate) const fn as_str(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::NoGas => "no_gas",
             Self::NoFunds => "no_funds",
@@ -344,75 +386,80 @@ impl Problem {
 
 /// The open work of one account.
 #[derive(Debug)]
-pub(crate) struct Workload {
+pub struct Workload {
     /// The jobs that have an attempt or may get one, oldest transfer first and top-ups last. None is
     /// final or unpaid.
-    pub(crate) jobs: Vec<Job>,
+    pub jobs: Vec<Job>,
     /// The attempts without claims, oldest first.
-    pub(crate) cancellations: Vec<Arc<AttemptRecord>>,
+    pub cancellations: Vec<Arc<AttemptRecord>>,
     /// The highest fee of a cancellation; `None` if the policy allows none.
-    pub(crate) cancellation_fee_cap: Option<Amount>,
+    pub cancellation_fee_cap: Option<Amount>,
     /// The wallet's highest fee for any transaction.
-    pub(crate) max_fee: Amount,
+    pub max_fee: Amount,
     /// Whether one attempt may pay several transfers. Nodes refuse that under a `count` limit.
-    pub(crate) may_batch: bool,
+    pub may_batch: bool,
     /// Some of the [cleanups](Plan::cleanups) that are due, oldest first.
-    pub(crate) due_cleanups: Vec<Vec<u8>>,
+    pub due_cleanups: Vec<Vec<u8>>,
     /// The sources of the next consolidation, once they are read.
-    pub(crate) deposit_sources: Option<Arc<DepositSources>>,
+    pub deposit_sources: Option<Arc<DepositSources>>,
     /// The wall time, for expiries and the dates of attempts.
-    pub(crate) now_ms: u64,
+    pub now_ms: u64,
     /// The time for pauses, and for everything else that a driver remembers.
-    pub(crate) monotonic_now: MonotonicTime,
+    pub monotonic_now: MonotonicTime,
 }
 
 /// The deposit addresses whose coins a consolidation may spend.
 #[derive(Debug)]
-pub(crate) struct DepositSources {
+pub struct DepositSources {
     /// The consolidation's transfer id.
-    pub(crate) transfer: Digest,
+    pub transfer: Digest,
     /// Each address, with the height through which the watcher has screened its deposits.
-    pub(crate) addresses: Vec<(Wallet, u64)>,
+    pub addresses: Vec<(Wallet, u64)>,
 }
 
 /// A driver's decisions for one step.
 #[derive(Debug, Default)]
-pub(crate) struct Plan {
-    pub(crate) drafts: Vec<Draft>,
+pub struct Plan {
+    /// The attempts to sign.
+    pub drafts: Vec<Draft>,
     /// The jobs that cannot proceed. The list replaces that of the previous step.
-    pub(crate) blocked: Vec<Blocked>,
+    pub blocked: Vec<Blocked>,
     /// The amount of the native coin that the account should receive to pay its fees.
-    pub(crate) top_up: Option<Amount>,
+    pub top_up: Option<Amount>,
     /// The blocked jobs that wait for that amount.
-    pub(crate) unfunded: Vec<Digest>,
+    pub unfunded: Vec<Digest>,
     /// The ids of cancellations whose nonce is used at a final block.
-    pub(crate) finished_cancellations: Vec<Digest>,
+    pub finished_cancellations: Vec<Digest>,
     /// Work that outlasts its job, such as reclaiming a deposit: the time at which it is due, and
     /// the driver's own description. The journal keeps each once.
-    pub(crate) cleanups: Vec<(u64, Vec<u8>)>,
-    pub(crate) finished_cleanups: Vec<Vec<u8>>,
+    pub cleanups: Vec<(u64, Vec<u8>)>,
+    /// The due cleanups that the journal can forget.
+    pub finished_cleanups: Vec<Vec<u8>>,
     /// The ids of attempts that need no rebroadcast before the next plan.
-    pub(crate) skipped_broadcasts: Vec<Digest>,
+    pub skipped_broadcasts: Vec<Digest>,
     /// The latest time of the next plan. Otherwise the intervals double while nothing changes.
-    pub(crate) next_plan_at: Option<MonotonicTime>,
+    pub next_plan_at: Option<MonotonicTime>,
 }
 
 /// An attempt to sign.
 #[derive(Debug)]
-pub(crate) struct Draft {
+pub struct Draft {
     /// The unsigned transaction, in the form of a raw request.
-    pub(crate) transaction: Vec<u8>,
-    pub(crate) number: u8,
+    pub transaction: Vec<u8>,
+    /// As in [`AttemptRecord::number`].
+    pub number: u8,
     /// The transfer id and conflict key of each payment, in order; empty for a cancellation. The
     /// core drops a draft that would give a round a second conflict key.
-    pub(crate) claims: Vec<(Digest, Digest)>,
+    pub claims: Vec<(Digest, Digest)>,
 }
 
 /// A job that cannot proceed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Blocked {
-    pub(crate) id: Digest,
-    pub(crate) problem: Problem,
+pub struct Blocked {
+    /// The transfer id.
+    pub id: Digest,
+    /// The kind of cause.
+    pub problem: Problem,
     /// The cause and the next step.
-    pub(crate) detail: String,
+    pub detail: String,
 }

@@ -8,10 +8,10 @@ mod chain;
 mod extra_fees;
 mod fees;
 mod fields;
-pub(crate) mod holdings;
+pub mod holdings;
 mod logs;
 mod methods;
-pub(crate) mod nonce_use;
+pub mod nonce_use;
 mod nonces;
 mod plan;
 mod receipt_fee;
@@ -33,13 +33,12 @@ use quorate_policy::{
     chain::{Asset, Chain},
 };
 
-pub use self::allowances::{Allowance, AllowanceList, Allowances, Standard};
-pub(crate) use self::{
-    allowances::SavedScans,
-    balances::{EvmBalances, MAX_BALANCES},
+pub use self::{
+    allowances::{Allowance, AllowanceList, Allowances, SavedScans, Standard},
+    balances::MAX_BALANCES,
     blocks::EvmBlocks,
-    traces::TraceReader,
 };
+pub(crate) use self::{balances::EvmBalances, traces::TraceReader};
 use self::{
     chain::{AccountHead, ChainReader},
     methods::EthClient,
@@ -48,13 +47,14 @@ use self::{
     track::RoundReceipts,
     transaction::Sender,
 };
-use crate::chains::{
+use crate::{
     driver::{Account, Driver, DriverFactory, Job, Plan, Progress, Workload},
     rpc::{Endpoint, ErrorClass, RpcError},
     tracker::HeadSource,
 };
 
-pub(crate) const FACTORY: DriverFactory = DriverFactory {
+/// The entry points of the EVM chains.
+pub const FACTORY: DriverFactory = DriverFactory {
     identify,
     broadcast,
     head: HeadSource {

@@ -2,23 +2,23 @@
 
 use quorate_policy::chain::{Chain, implementation};
 
-use crate::chains::{
+use crate::{
     driver::DriverFactory,
     rpc::error_tables::{self, ErrorTable},
 };
 
 /// Returns the name of a chain's family.
-pub(crate) fn name(chain: Chain) -> &'static str {
+pub fn name(chain: Chain) -> &'static str {
     implementation(chain.family()).info().prefix
 }
 
 /// Returns the driver of a chain, if there is one.
-pub(crate) fn factory(chain: Chain) -> Option<DriverFactory> {
+pub fn factory(chain: Chain) -> Option<DriverFactory> {
     match name(chain) {
-        "bitcoin" => Some(crate::chains::bitcoin::FACTORY),
-        "ethereum" => Some(crate::chains::evm::FACTORY),
-        "solana" => Some(crate::chains::solana::FACTORY),
-        "tron" => Some(crate::chains::tron::FACTORY),
+        "bitcoin" => Some(crate::bitcoin::FACTORY),
+        "ethereum" => Some(crate::evm::FACTORY),
+        "solana" => Some(crate::solana::FACTORY),
+        "tron" => Some(crate::tron::FACTORY),
         _ => None,
     }
 }

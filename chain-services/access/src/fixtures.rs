@@ -1,5 +1,9 @@
-//! Transfers, attempts and directories for unit tests.
-#![cfg_attr(not(test), expect(clippy::expect_used, reason = "a panic is a failed test"))]
+//! Transfers and directories for unit tests.
+#![cfg_attr(
+    not(test),
+    expect(clippy::expect_used, reason = "test support: a panic is a failed test")
+)]
+#![expect(missing_docs, clippy::missing_panics_doc, reason = "test support")]
 
 use std::sync::Arc;
 
@@ -9,17 +13,14 @@ use quorate_policy::{
     chain::{Address, Asset, Chain},
     document::Document,
     intent::{Intent, SignedIntent},
-    payload::{Attempt, Claim, RoundEnd, TransferIntent},
+    payload::TransferIntent,
 };
 
-use crate::{
-    chains::{directory::Directory, driver::Account},
-    programs::journal::SignedAttempt,
-};
+use crate::{directory::Directory, driver::Account};
 
-pub(crate) const EXPIRES_MS: u64 = 1_000_000;
+pub const EXPIRES_MS: u64 = 1_000_000;
 
-pub(crate) fn payment(asset: Asset) -> TransferIntent {
+pub fn payment(asset: Asset) -> TransferIntent {
     TransferIntent {
         asset,
         amount: Amount::from_u64(25),
@@ -31,7 +32,8 @@ pub(crate) fn payment(asset: Asset) -> TransferIntent {
     }
 }
 
-fn signed(raw_tx: Vec<u8>) -> SignedIntent {
+/// Signs a request of the wallet `hot`.
+pub fn signed(raw_tx: Vec<u8>) -> SignedIntent {
     let intent = Intent {
         cluster_id: "c-01".to_owned(),
         key_id: [1; 32],
@@ -47,29 +49,17 @@ fn signed(raw_tx: Vec<u8>) -> SignedIntent {
     SignedIntent::sign(intent, &SigningKey::from_bytes(&[2; 32])).expect("a valid intent")
 }
 
-pub(crate) fn transfer() -> SignedIntent {
+pub fn transfer() -> SignedIntent {
     signed(payment(Asset::Native).encode())
 }
 
-/// Returns an attempt of [`transfer`] whose conflict key repeats this byte.
-pub(crate) fn attempt(ended: Vec<RoundEnd>, key: u8) -> SignedAttempt {
-    let claims = vec![Claim { transfer: transfer(), conflict_key: [key; 32], ended }];
-    let payload = Attempt { transaction: vec![2, key], number: 0, claims };
-    SignedAttempt { intent: signed(payload.encode()), payload }
-}
-
 /// Returns a directory that watches these addresses, each with its wallet selector.
-#[cfg(test)]
-pub(crate) fn directory_of(
-    chain: &str,
-    accounts: &[(Address, &str)],
-    tokens: &[Asset],
-) -> Directory {
+pub fn directory_of(chain: &str, accounts: &[(Address, &str)], tokens: &[Asset]) -> Directory {
     watching(Chain::parse(chain).expect("a chain"), accounts, tokens)
 }
 
 /// Returns a directory that watches one account.
-pub(crate) fn directory(account: &Account, tokens: &[Asset]) -> Directory {
+pub fn directory(account: &Account, tokens: &[Asset]) -> Directory {
     let address = Address::parse(&account.wallet.address).expect("an address");
     watching(account.chain, &[(address, &account.wallet.id)], tokens)
 }

@@ -15,23 +15,20 @@ use quorate_proto::keys::DerivationPath;
 
 use self::script::ReplyScript;
 use crate::{
-    chains::{
-        balances::{BalanceReader, BlockRef},
-        bitcoin::{self, BitcoinBlocks},
-        capabilities::{self, Service},
-        changes::BalanceChange,
-        driver::{Account, AttemptState, Blocked, DriverFactory, Job, Progress, SignedTransaction},
-        evm::{self, Allowances, EvmBlocks, nonce_use},
-        families,
-        holdings::Snapshot,
-        movement::{Block, MovementKind},
-        rpc::{Endpoint, RpcError, scripted},
-        scripted_chain::{abandoned, job, workload},
-        solana::{self, SolanaBlocks},
-        tracker::ChainTracker,
-        tron::TronBlocks,
-    },
-    fixtures,
+    balances::{BalanceReader, BlockRef},
+    bitcoin::{self, BitcoinBlocks},
+    capabilities::{self, Service},
+    changes::BalanceChange,
+    driver::{Account, AttemptState, Blocked, DriverFactory, Job, Progress, SignedTransaction},
+    evm::{self, Allowances, EvmBlocks, nonce_use},
+    families, fixtures,
+    holdings::Snapshot,
+    movement::{Block, MovementKind},
+    rpc::{Endpoint, RpcError, scripted},
+    scripted_chain::{abandoned, job, workload},
+    solana::{self, SolanaBlocks},
+    tracker::ChainTracker,
+    tron::TronBlocks,
 };
 
 /// A wallet, and the payment that it makes.

@@ -9,46 +9,54 @@ use quorate_policy::{
 };
 
 /// The most concurrent calls to a chain or to the coordinator.
-pub(crate) const CONCURRENCY: usize = 8;
+pub const CONCURRENCY: usize = 8;
 
 /// An unspent Bitcoin output.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Utxo {
-    pub(crate) outpoint: OutPoint,
+pub struct Utxo {
+    /// Its transaction and index.
+    pub outpoint: OutPoint,
     /// In satoshi.
-    pub(crate) value: u64,
-    pub(crate) height: u64,
+    pub value: u64,
+    /// The height of the block that created it.
+    pub height: u64,
 }
 
 /// The assets of one address.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Holdings {
-    pub(crate) balances: BTreeMap<Asset, Amount>,
-    pub(crate) coins: Vec<Utxo>,
+pub struct Holdings {
+    /// The balances above zero.
+    pub balances: BTreeMap<Asset, Amount>,
+    /// On Bitcoin, the outputs that make up the balance.
+    pub coins: Vec<Utxo>,
 }
 
 /// The funded addresses of one chain at one block.
 #[derive(Debug)]
-pub(crate) struct Snapshot {
-    pub(crate) block: u64,
+pub struct Snapshot {
+    /// The block's height.
+    pub block: u64,
     /// `None` on Solana, whose balances cannot be read at a chosen slot.
-    pub(crate) block_hash: Option<String>,
-    pub(crate) accounts: BTreeMap<Address, Holdings>,
+    pub block_hash: Option<String>,
+    /// The assets of each address.
+    pub accounts: BTreeMap<Address, Holdings>,
 }
 
 impl Snapshot {
-    pub(crate) const fn new(block: u64, block_hash: Option<String>) -> Self {
+    /// Creates a snapshot without addresses.
+    pub const fn new(block: u64, block_hash: Option<String>) -> Self {
         Self { block, block_hash, accounts: BTreeMap::new() }
     }
 
     /// Records a balance, unless it is zero.
-    pub(crate) fn add(&mut self, address: Address, asset: Asset, amount: Amount) {
+    pub fn add(&mut self, address: Address, asset: Asset, amount: Amount) {
         if !amount.is_zero() {
             self.accounts.entry(address).or_default().balances.insert(asset, amount);
         }
     }
 
-    pub(crate) fn balances(&self) -> impl Iterator<Item = (Address, Asset, Amount)> {
+    /// Returns each address's balance of each asset.
+    pub fn balances(&self) -> impl Iterator<Item = (Address, Asset, Amount)> {
         self.accounts.iter().flat_map(|(address, holdings)| {
             holdings.balances.iter().map(|(asset, amount)| (*address, *asset, *amount))
         })
@@ -67,7 +75,9 @@ impl Snapshot {
 
 /// The result of comparing a snapshot with its chain.
 #[derive(Debug)]
-pub(crate) struct Comparison {
-    pub(crate) newest_block: u64,
-    pub(crate) mismatches: Vec<String>,
+pub struct Comparison {
+    /// The height of the chain at the time.
+    pub newest_block: u64,
+    /// A description of each difference.
+    pub mismatches: Vec<String>,
 }

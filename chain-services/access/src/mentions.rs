@@ -10,7 +10,7 @@ use quorate_policy::chain::Address;
 use serde_json::value::RawValue;
 use tokio::sync::Mutex;
 
-use crate::chains::{changes::Mention, directory::Directory, rpc::RpcError, unreadable::words};
+use crate::{changes::Mention, directory::Directory, rpc::RpcError, unreadable::words};
 
 /// With two bits set for each address, at most one offset in 250 needs a lookup.
 const BITS_PER_ADDRESS: usize = 32;

@@ -7,7 +7,7 @@ use quorate_policy::{
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::chains::{
+use crate::{
     changes::{BalanceChange, InnerTransfer, Mention},
     driver::Digest,
     unreadable::UnreadableTransaction,
@@ -15,19 +15,21 @@ use crate::chains::{
 
 /// The newest block of an endpoint.
 #[derive(Clone, Debug)]
-pub(crate) struct Head {
-    pub(crate) height: u64,
+pub struct Head {
+    /// Its height.
+    pub height: u64,
     /// `None` on a chain where it takes a download of the block.
-    pub(crate) hash: Option<String>,
+    pub hash: Option<String>,
     /// The height of the last final block; zero if the endpoint does not tell.
-    pub(crate) final_height: u64,
-    pub(crate) finality: FinalityBasis,
+    pub final_height: u64,
+    /// The evidence for `final_height`.
+    pub finality: FinalityBasis,
 }
 
 /// The evidence that a final height applies to the branch that was read. A load balancer can answer
 /// each call from another branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum FinalityBasis {
+pub enum FinalityBasis {
     /// The branch must contain the final block, which has this hash.
     Hash(String),
     /// The branch must have as many blocks after a final one as the head has.
@@ -39,7 +41,7 @@ pub(crate) enum FinalityBasis {
 impl Head {
     /// Keeps an earlier head's final block until it is read; `next` is the lowest unread height. A
     /// reader that stays behind the newest final block would otherwise never verify one.
-    pub(crate) fn keep_unread_final_block(&mut self, earlier: Self, next: u64) {
+    pub fn keep_unread_final_block(&mut self, earlier: Self, next: u64) {
         if matches!(earlier.finality, FinalityBasis::Hash(_))
             && (next..self.final_height).contains(&earlier.final_height)
         {
@@ -50,26 +52,35 @@ impl Head {
 
 /// A block with the movements that concern watched addresses.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Block {
-    pub(crate) height: u64,
-    pub(crate) hash: String,
-    pub(crate) parent: String,
-    pub(crate) parent_height: u64,
-    pub(crate) time_ms: u64,
-    pub(crate) movements: Vec<Movement>,
-    pub(crate) changes: Vec<BalanceChange>,
+pub struct Block {
+    /// Its height, or on Solana its slot.
+    pub height: u64,
+    /// Its hash in the chain's notation.
+    pub hash: String,
+    /// The hash of the previous block.
+    pub parent: String,
+    /// The height of that block. Solana skips slots.
+    pub parent_height: u64,
+    /// The time that the block states.
+    pub time_ms: u64,
+    /// Its deposits and outflows.
+    pub movements: Vec<Movement>,
+    /// Its changes of watched balances.
+    pub changes: Vec<BalanceChange>,
     /// Sorted, without repeats.
-    pub(crate) mentions: Vec<Mention>,
+    pub mentions: Vec<Mention>,
     /// The withdrawals of validators to watched addresses. They are no changes, because some chains
     /// pay them in a token.
-    pub(crate) payouts: Vec<InnerTransfer>,
-    pub(crate) unreadable: Vec<UnreadableTransaction>,
+    pub payouts: Vec<InnerTransfer>,
+    /// The transactions that could not be read.
+    pub unreadable: Vec<UnreadableTransaction>,
 }
 
 /// The way in which an address gained or lost funds, or its control.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum MovementKind {
+pub enum MovementKind {
+    /// The address received funds.
     Deposit,
     /// The address's key signed a transaction.
     Transaction,
@@ -85,27 +96,33 @@ pub(crate) enum MovementKind {
 
 /// A deposit or an outflow. It names no block, so that it stays the same in a reorg.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Movement {
-    pub(crate) kind: MovementKind,
-    pub(crate) address: String,
-    pub(crate) transaction: String,
+pub struct Movement {
+    /// The way in which the funds moved.
+    pub kind: MovementKind,
+    /// The watched address.
+    pub address: String,
+    /// The transaction's hash or signature.
+    pub transaction: String,
     /// Distinguishes equal movements of one transaction.
-    pub(crate) position: usize,
-    pub(crate) asset: String,
-    pub(crate) amount: String,
+    pub position: usize,
+    /// The coin or token.
+    pub asset: String,
+    /// In base units.
+    pub amount: String,
     /// The known senders of a deposit, or the recipients of an outflow.
-    pub(crate) counterparties: Vec<String>,
+    pub counterparties: Vec<String>,
     /// The signers of the transaction, for an allowance.
-    pub(crate) callers: Vec<String>,
+    pub callers: Vec<String>,
     /// The fingerprint of a request for exactly this transaction.
-    pub(crate) exact: Option<Digest>,
+    pub exact: Option<Digest>,
     /// The fingerprint of a request that leaves a part of it open. Such a request explains one
     /// movement only.
-    pub(crate) partial: Option<Digest>,
+    pub partial: Option<Digest>,
 }
 
 impl Movement {
-    pub(crate) fn new(
+    /// Creates a movement without callers or fingerprints.
+    pub fn new(
         kind: MovementKind,
         address: Address,
         transaction: &str,
@@ -128,19 +145,19 @@ impl Movement {
 
     /// Describes a transaction of a watched address whose amount and recipients are unknown. With
     /// `exact`, it can still be compared with the requests.
-    pub(crate) fn unreadable(address: Address, transaction: &str, exact: Option<Digest>) -> Self {
+    pub fn unreadable(address: Address, transaction: &str, exact: Option<Digest>) -> Self {
         let kind = if exact.is_some() { MovementKind::Transaction } else { MovementKind::Opaque };
         Self { exact, ..Self::new(kind, address, transaction, (Asset::Native, Amount::ZERO), []) }
     }
 
     /// Returns its id. Endpoints that differ in any detail report different movements.
-    pub(crate) fn id(&self, chain: Chain) -> Digest {
+    pub fn id(&self, chain: Chain) -> Digest {
         fingerprint(chain, &serde_json::to_vec(self).unwrap_or_default())
     }
 }
 
 /// Numbers the movements that are otherwise equal.
-pub(crate) fn number_repeats(chain: Chain, movements: &mut [Movement]) {
+pub fn number_repeats(chain: Chain, movements: &mut [Movement]) {
     let mut counts = std::collections::HashMap::<Digest, usize>::new();
     for movement in movements {
         let count = counts.entry(movement.id(chain)).or_default();
@@ -150,12 +167,12 @@ pub(crate) fn number_repeats(chain: Chain, movements: &mut [Movement]) {
 }
 
 /// Returns the value by which a transaction on the chain and its request find each other.
-pub(crate) fn fingerprint(chain: Chain, content: &[u8]) -> Digest {
+pub fn fingerprint(chain: Chain, content: &[u8]) -> Digest {
     Sha256::new_with_prefix(format!("{chain}\n")).chain_update(content).finalize().into()
 }
 
 /// Returns the fingerprint of a token transfer that a signed message authorises (ERC-3009).
-pub(crate) fn transfer_fingerprint(
+pub fn transfer_fingerprint(
     chain: Chain,
     (asset, amount): (Asset, Amount),
     (from, to): (Address, Address),

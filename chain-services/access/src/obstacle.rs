@@ -2,7 +2,7 @@
 
 use quorate_policy::{amount::Amount, chain::Asset};
 
-use crate::chains::{
+use crate::{
     driver::{Blocked, Job, Plan, Problem},
     rpc::RpcError,
 };

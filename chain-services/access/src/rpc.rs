@@ -7,27 +7,27 @@ pub(super) mod error_tables;
 mod gate;
 mod refusals;
 mod reply;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod scripted;
+#[cfg(any(test, feature = "testing"))]
+pub mod scripted;
 #[cfg(test)]
 mod tests;
 mod transport;
 
-use parking_lot::Mutex;
 use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use parking_lot::Mutex;
 use quorate_policy::chain::Chain;
 use serde::{Deserialize, Deserializer};
 use tokio::time::{Instant, timeout_at};
 
 use self::transport::HttpTransport;
-pub(crate) use self::{
+pub use self::{
     endpoint::{Endpoint, IDENTITY_INTERVAL},
     error::{ErrorClass, RpcError, too_few},
     gate::Priority,
 };
-use crate::chains::settings::RpcSettings;
+use crate::settings::RpcSettings;
 
 /// The time for which slower endpoints are awaited once a call has enough answers.
 const GRACE: Duration = Duration::from_millis(500);
@@ -35,7 +35,7 @@ const GRACE: Duration = Duration::from_millis(500);
 const REPEATS: usize = 2;
 
 /// Returns whether an endpoint serves this chain.
-pub(crate) type IdentityCheck = fn(Endpoint, Chain) -> BoxFuture<'static, Result<bool, RpcError>>;
+pub type IdentityCheck = fn(Endpoint, Chain) -> BoxFuture<'static, Result<bool, RpcError>>;
 
 /// A question to one endpoint. It is a trait object, so that the code that waits for endpoints is
 /// not compiled again for each caller.
@@ -53,7 +53,7 @@ enum Tally {
 }
 
 /// Reads a field for which `null` is a value, so that only a missing one is `None`.
-pub(crate) fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+pub fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
@@ -61,14 +61,14 @@ pub(crate) fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 
 /// The endpoints of one chain.
 #[derive(Clone, Debug)]
-pub(crate) struct Endpoints {
+pub struct Endpoints {
     all: Arc<[Endpoint]>,
     quorum: usize,
 }
 
 impl Endpoints {
     /// Loads the CA certificates. Nothing is called yet.
-    pub(crate) fn new(
+    pub fn new(
         chain: Chain,
         settings: &RpcSettings,
         identify: IdentityCheck,
@@ -86,7 +86,8 @@ impl Endpoints {
         Self { all: Arc::new([endpoint]), quorum: 1 }
     }
 
-    pub(crate) fn with_priority(&self, priority: Priority) -> Self {
+    /// Returns the same endpoints, for calls of another priority.
+    pub fn with_priority(&self, priority: Priority) -> Self {
         Self {
             all: self.iter().map(|it| it.with_priority(priority)).collect(),
             quorum: self.quorum,
@@ -94,19 +95,17 @@ impl Endpoints {
     }
 
     /// Returns the number of endpoints that must agree.
-    pub(crate) const fn quorum(&self) -> usize {
+    pub const fn quorum(&self) -> usize {
         self.quorum
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Endpoint> {
+    /// Returns them in their configured order.
+    pub fn iter(&self) -> impl Iterator<Item = &Endpoint> {
         self.all.iter()
     }
 
     /// Returns the unverified answer of the fastest endpoint that gives one.
-    pub(crate) async fn first<T, F>(
-        &self,
-        ask: impl Fn(Endpoint) -> F + Sync,
-    ) -> Result<T, RpcError>
+    pub async fn first<T, F>(&self, ask: impl Fn(Endpoint) -> F + Sync) -> Result<T, RpcError>
     where
         F: Future<Output = Result<T, RpcError>> + Send,
     {
@@ -122,7 +121,7 @@ impl Endpoints {
     }
 
     /// Asks every endpoint, and stops waiting shortly after a quorum has answered.
-    pub(crate) async fn all<T: Send, F>(
+    pub async fn all<T: Send, F>(
         &self,
         ask: impl Fn(Endpoint) -> F + Sync,
     ) -> Vec<Result<T, RpcError>>
@@ -134,7 +133,7 @@ impl Endpoints {
     }
 
     /// Returns the one answer that a quorum of endpoints gives. Fewer never suffice.
-    pub(crate) async fn agreed<T: PartialEq + Send, F>(
+    pub async fn agreed<T: PartialEq + Send, F>(
         &self,
         ask: impl Fn(Endpoint) -> F + Sync,
     ) -> Result<T, RpcError>
@@ -161,7 +160,7 @@ impl Endpoints {
     }
 
     /// Returns the highest value that a quorum of endpoints reaches.
-    pub(crate) async fn ranked<T: Ord + Send, F>(
+    pub async fn ranked<T: Ord + Send, F>(
         &self,
         ask: impl Fn(Endpoint) -> F + Sync,
     ) -> Result<T, RpcError>
@@ -179,10 +178,7 @@ impl Endpoints {
     }
 
     /// Broadcasts to every endpoint, and succeeds if one does. A rejection needs a quorum.
-    pub(crate) async fn any<T: Send, F>(
-        &self,
-        ask: impl Fn(Endpoint) -> F + Sync,
-    ) -> Result<T, RpcError>
+    pub async fn any<T: Send, F>(&self, ask: impl Fn(Endpoint) -> F + Sync) -> Result<T, RpcError>
     where
         F: Future<Output = Result<T, RpcError>> + Send,
     {

@@ -3,6 +3,7 @@
     not(test),
     expect(clippy::expect_used, clippy::indexing_slicing, reason = "a panic is a failed test")
 )]
+#![expect(missing_docs, clippy::missing_panics_doc, reason = "test support")]
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -27,19 +28,16 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use crate::{
-    chains::{
-        driver::{Account, AttemptRecord, AttemptState, Draft, Job, Progress, Workload},
-        families,
-        rpc::{Endpoints, ErrorClass, IdentityCheck, RpcError},
-        settings::{ChainSettings, RpcSettings},
-        tracker::ChainTracker,
-    },
-    fixtures,
+    driver::{Account, AttemptRecord, AttemptState, Draft, Job, Progress, Workload},
+    families, fixtures,
+    rpc::{Endpoints, ErrorClass, IdentityCheck, RpcError},
+    settings::{ChainSettings, RpcSettings},
     time::{MonotonicTime, now_ms},
+    tracker::ChainTracker,
 };
 
-pub(crate) const MINUTE_MS: u64 = 60_000;
-pub(crate) const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
+pub const MINUTE_MS: u64 = 60_000;
+pub const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
 
 /// Serves `script`, which gets a JSON-RPC method and its parameters, or else a path and its body. A
 /// result with a `code` is sent as a JSON-RPC error, and one with `raw` as that whole response.
@@ -75,7 +73,7 @@ async fn serve(script: impl Fn(&str, &Value) -> Value + Send + Sync + 'static) -
 }
 
 /// Returns a wallet's main address on a chain with one endpoint.
-pub(crate) async fn account(
+pub async fn account(
     chain: &str,
     (address, public_key): (Address, &[u8]),
     script: impl Fn(&str, &Value) -> Value + Send + Sync + 'static,
@@ -107,7 +105,7 @@ pub(crate) async fn account(
 }
 
 /// Returns a job without attempts that pays 10,000 units. Its transfer lasts an hour.
-pub(crate) fn job(asset: Asset, recipient: Address, age_ms: u64) -> Job {
+pub fn job(asset: Asset, recipient: Address, age_ms: u64) -> Job {
     let amount = Amount::from_u64(10_000);
     let payment = TransferIntent { amount, recipient, ..fixtures::payment(asset) };
     let created_ms = now_ms().saturating_sub(age_ms);
@@ -139,7 +137,7 @@ pub(crate) fn job(asset: Asset, recipient: Address, age_ms: u64) -> Job {
 }
 
 /// Returns the job, abandoned after one attempt that is as old as its transfer.
-pub(crate) fn abandoned(job: &Job, draft: &Draft, state: AttemptState) -> Job {
+pub fn abandoned(job: &Job, draft: &Draft, state: AttemptState) -> Job {
     let attempt = AttemptRecord {
         id: [3; 32],
         transaction: draft.transaction.clone(),
@@ -159,7 +157,7 @@ pub(crate) fn abandoned(job: &Job, draft: &Draft, state: AttemptState) -> Job {
     }
 }
 
-pub(crate) fn workload(jobs: Vec<Job>) -> Workload {
+pub fn workload(jobs: Vec<Job>) -> Workload {
     let max_fee = Amount::from_u64(100_000);
     Workload {
         jobs,
@@ -174,6 +172,6 @@ pub(crate) fn workload(jobs: Vec<Job>) -> Workload {
     }
 }
 
-pub(crate) const fn rejection(class: ErrorClass) -> RpcError {
+pub const fn rejection(class: ErrorClass) -> RpcError {
     RpcError::Rejected { class, code: 0, message: String::new(), data: None }
 }

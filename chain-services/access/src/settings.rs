@@ -10,7 +10,7 @@ use quorate_policy::{chain::Chain, payload::MAX_CLAIMS};
 
 use self::defaults::ChainDefaults;
 pub(crate) use self::endpoint::{Credentials, EndpointSettings};
-use crate::chains::families;
+use crate::families;
 
 const MAX_CHAINS: usize = 64;
 const MAX_ENDPOINTS: usize = 256;
@@ -26,12 +26,15 @@ const DAY_MS: u64 = 86_400_000;
 
 /// The settings of one chain.
 #[derive(Debug)]
-pub(crate) struct ChainSettings {
-    pub(crate) chain: Chain,
-    pub(crate) rpc: RpcSettings,
+pub struct ChainSettings {
+    /// The chain.
+    pub chain: Chain,
+    /// Its endpoints.
+    pub rpc: RpcSettings,
     /// The usual interval of blocks, on a known public chain.
-    pub(crate) block_time: Option<Duration>,
-    pub(crate) poll_interval: Duration,
+    pub block_time: Option<Duration>,
+    /// The time for which a reading of the chain is reused.
+    pub poll_interval: Duration,
     /// The wait before an attempt is replaced with a higher fee.
     pub(crate) replace_after: Duration,
     /// The wait before a nonce that blocks others is cancelled.
@@ -39,24 +42,26 @@ pub(crate) struct ChainSettings {
     pub(crate) max_in_flight: usize,
     /// The depth at which a block is final, counting the block itself; `None` for the chain's own
     /// finality.
-    pub(crate) confirmations: Option<u64>,
-    pub(crate) min_fee_rate: u64,
+    pub confirmations: Option<u64>,
+    /// The lowest rate to offer, in the unit of the chain's family.
+    pub min_fee_rate: u64,
     pub(crate) max_batch: usize,
     pub(crate) batch_wait: Duration,
     /// The first block that a new watcher reads; `None` for the newest.
-    pub(crate) start_block: Option<u64>,
+    pub start_block: Option<u64>,
     /// The block at which a watcher continues if its books end before it.
-    pub(crate) skip_to_block: u64,
+    pub skip_to_block: u64,
     /// The first block that is searched for allowances.
-    pub(crate) allowances_from_block: u64,
+    pub allowances_from_block: u64,
     /// The number of blocks that a watcher downloads at once, where their order does not matter.
-    pub(crate) concurrent_blocks: usize,
+    pub concurrent_blocks: usize,
     /// Whether a watcher reads an EVM block's receipts instead of its logs.
     pub(crate) block_receipts: bool,
 }
 
 impl ChainSettings {
-    pub(crate) fn with_defaults(chain: Chain, rpc: RpcSettings) -> Self {
+    /// Returns the settings of a chain for which only endpoints are given.
+    pub fn with_defaults(chain: Chain, rpc: RpcSettings) -> Self {
         let defaults = ChainDefaults::of(chain);
         Self {
             chain,
@@ -81,18 +86,20 @@ impl ChainSettings {
 
 /// The endpoints of one chain.
 #[derive(Debug)]
-pub(crate) struct RpcSettings {
-    pub(crate) endpoints: Vec<EndpointSettings>,
+pub struct RpcSettings {
+    /// In their configured order.
+    pub endpoints: Vec<EndpointSettings>,
     /// The number that must agree.
-    pub(crate) quorum: usize,
-    pub(crate) timeout: Duration,
+    pub quorum: usize,
+    /// The longest time of one call.
+    pub timeout: Duration,
     /// The most concurrent calls to each.
     pub(crate) connections: usize,
 }
 
 impl RpcSettings {
     /// Returns the default settings for these URLs.
-    pub(crate) fn from_urls(urls: &[String]) -> Result<Self, String> {
+    pub fn from_urls(urls: &[String]) -> Result<Self, String> {
         let named = (1_u32..).zip(urls);
         let endpoints = named.map(|(n, url)| EndpointSettings::from_url(format!("rpc-{n}"), url));
         Ok(Self {
@@ -104,7 +111,8 @@ impl RpcSettings {
     }
 }
 
-pub(crate) fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSettings>> {
+/// Reads all `chain` and `endpoint` tables. The reader collects their problems.
+pub fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSettings>> {
     let names = reader.tables_below("chain", MAX_CHAINS);
     if names.is_empty() {
         reader.complain("", "chain", "no chain is configured; add a [chain.NAME] table");

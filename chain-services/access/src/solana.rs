@@ -8,7 +8,7 @@ mod blocks;
 pub(super) mod capabilities;
 mod fees;
 mod history;
-pub(crate) mod holdings;
+pub mod holdings;
 mod message;
 mod node;
 mod planner;
@@ -26,19 +26,18 @@ use quorate_policy::{
     solana::marker::{MARKER_LAMPORTS, Marker},
 };
 
-pub(crate) use self::{balances::SolanaBalances, blocks::SolanaBlocks, node::MAX_ACCOUNTS};
+pub use self::blocks::SolanaBlocks;
+pub(crate) use self::{balances::SolanaBalances, node::MAX_ACCOUNTS};
 use self::{
     fees::MarketPrice,
     node::{CONFIRMED, FINALIZED, Node},
 };
 use crate::{
-    chains::{
-        agreement::agreed_progress,
-        driver::{Account, Driver, DriverFactory, Job, Plan, Progress, Workload},
-        rpc::{Endpoint, RpcError},
-        tracker::{HeadSource, PolledValue},
-    },
+    agreement::agreed_progress,
+    driver::{Account, Driver, DriverFactory, Job, Plan, Progress, Workload},
+    rpc::{Endpoint, RpcError},
     time::MonotonicTime,
+    tracker::{HeadSource, PolledValue},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::solana";

@@ -3,12 +3,12 @@
 //! The wall clock can step, so it gives only the times that are signed, stored or compared with
 //! another host's. Pauses use [`MonotonicTime`].
 
-use parking_lot::Mutex;
 use std::{
     sync::LazyLock,
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use quorate_clock::wall_ms;
 
 /// The difference between the progress of the two clocks that counts as a step of the wall clock.
@@ -16,23 +16,25 @@ const STEP_MS: u64 = 2_000;
 
 /// A time on the monotonic clock. Unlike that of [`Instant`], its arithmetic saturates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct MonotonicTime(u64);
+pub struct MonotonicTime(u64);
 
 impl MonotonicTime {
     /// The earliest time. A pause that ends then is always over.
-    pub(crate) const START: Self = Self(0);
+    pub const START: Self = Self(0);
 
-    pub(crate) fn now() -> Self {
+    /// Returns the current time.
+    pub fn now() -> Self {
         static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
         Self(to_ms(ORIGIN.elapsed()))
     }
 
-    pub(crate) const fn plus_ms(self, duration_ms: u64) -> Self {
+    /// Returns a later time.
+    pub const fn plus_ms(self, duration_ms: u64) -> Self {
         Self(self.0.saturating_add(duration_ms))
     }
 
     /// Returns the milliseconds since `earlier`, or zero if that is later.
-    pub(crate) const fn ms_since(self, earlier: Self) -> u64 {
+    pub const fn ms_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 }
@@ -61,18 +63,19 @@ impl StepDetector {
 
 /// Returns the time since a call first saw the wall clock's last step, or `u64::MAX` if none has
 /// seen a step. A greater age of a stored time may be due to that step.
-pub(crate) fn steady_ms() -> u64 {
+pub fn steady_ms() -> u64 {
     static DETECTOR: Mutex<StepDetector> = Mutex::new(StepDetector::NEW);
     let mut detector = DETECTOR.lock();
     detector.sample(now_ms(), MonotonicTime::now())
 }
 
 /// Returns the host's time in Unix milliseconds.
-pub(crate) fn now_ms() -> u64 {
+pub fn now_ms() -> u64 {
     wall_ms().unwrap_or_default()
 }
 
-pub(crate) fn to_ms(duration: Duration) -> u64 {
+/// Returns a duration in milliseconds. It saturates.
+pub fn to_ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

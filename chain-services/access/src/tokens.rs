@@ -8,12 +8,12 @@ use quorate_policy::{
 };
 
 /// Returns whether a rule can apply to a wallet.
-pub(crate) fn covers(rule: &Rule, wallet: &Wallet) -> bool {
+pub fn covers(rule: &Rule, wallet: &Wallet) -> bool {
     rule.matches.wallets.as_ref().is_none_or(|wallets| wallets.contains(&wallet.id))
 }
 
 /// Returns the tokens of a chain that the policy names, lists a recipient for, or allows.
-pub(crate) fn known_tokens(policy: &Document, chain: Chain) -> BTreeSet<Asset> {
+pub fn known_tokens(policy: &Document, chain: Chain) -> BTreeSet<Asset> {
     let named = policy.assets().iter().filter(|it| it.chain == chain).map(|it| it.asset);
     let listed = policy.addresses().iter().filter(|it| it.chain == chain);
     let wallets = || policy.wallets().values().filter(|wallet| wallet.chain == chain);

@@ -3,7 +3,6 @@
 //! Its calls do not grow with the number of accounts: a value is read when an account needs it, and
 //! serves all others for a poll interval. A chain without work makes no calls.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     any::{Any, TypeId},
     collections::HashMap,
@@ -12,22 +11,23 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-use crate::chains::rpc::{Endpoints, RpcError};
+use crate::rpc::{Endpoints, RpcError};
 
 /// The time for which a rejection raises the fees of all accounts.
 const FLOOR_LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// A family's way to follow the head of a chain.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct HeadSource {
+pub struct HeadSource {
     /// Reads the height of the highest block that a quorum has.
-    pub(crate) height: fn(Endpoints) -> BoxFuture<'static, Result<u64, RpcError>>,
+    pub height: fn(Endpoints) -> BoxFuture<'static, Result<u64, RpcError>>,
     /// The time without a new block after which the chain has stalled.
-    pub(crate) stall_after: Duration,
+    pub stall_after: Duration,
     /// Whether blocks are so rare that each account with unmined work polls after every one.
-    pub(crate) has_rare_blocks: bool,
+    pub has_rare_blocks: bool,
 }
 
 /// The result of a call, shared among callers. Errors are shared too, so an outage adds no calls.
@@ -63,17 +63,20 @@ impl<T: Clone> PolledValue<T> {
 
 /// The latest readings of a chain. Each is `None` until an account has needed it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ChainStatus {
-    pub(crate) height: Option<u64>,
-    pub(crate) final_height: Option<u64>,
+pub struct ChainStatus {
+    /// The highest block that a quorum has.
+    pub height: Option<u64>,
+    /// The highest block that is final at a quorum.
+    pub final_height: Option<u64>,
     /// The market's rate in the unit of `min_fee_rate`, including any base fee.
-    pub(crate) fee_rate: Option<u64>,
-    pub(crate) is_stalled: bool,
+    pub fee_rate: Option<u64>,
+    /// Whether the height has not changed for too long.
+    pub is_stalled: bool,
 }
 
 /// The tracker of one chain.
 #[derive(Debug)]
-pub(crate) struct ChainTracker {
+pub struct ChainTracker {
     endpoints: Endpoints,
     source: HeadSource,
     poll_interval: Duration,
@@ -91,13 +94,14 @@ struct State {
 }
 
 impl ChainTracker {
-    pub(crate) fn new(endpoints: Endpoints, source: HeadSource, poll_interval: Duration) -> Self {
+    /// Creates a tracker that has read nothing yet.
+    pub fn new(endpoints: Endpoints, source: HeadSource, poll_interval: Duration) -> Self {
         let (height, state) = (PolledValue::default(), Mutex::default());
         Self { endpoints, source, poll_interval, height, state }
     }
 
     /// Returns the height of the highest block that a quorum had within the last poll interval.
-    pub(crate) async fn height(&self) -> Result<u64, RpcError> {
+    pub async fn height(&self) -> Result<u64, RpcError> {
         let read = async {
             let height = (self.source.height)(self.endpoints.clone()).await?;
             let mut state = self.state();
@@ -112,7 +116,7 @@ impl ChainTracker {
     }
 
     /// Returns the chain's one value of this type, in which a family keeps its own caches.
-    pub(crate) fn shared<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
+    pub fn shared<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
         let mut state = self.state();
         let value = state.shared.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
         Arc::clone(value).downcast().unwrap_or_default()
@@ -140,7 +144,8 @@ impl ChainTracker {
         self.state().status.fee_rate = Some(rate);
     }
 
-    pub(crate) fn status(&self) -> ChainStatus {
+    /// Returns the latest readings, without a call.
+    pub fn status(&self) -> ChainStatus {
         self.state().status
     }
 
@@ -166,7 +171,7 @@ mod tests {
     use tokio::time::{advance, sleep};
 
     use super::*;
-    use crate::chains::scripted_chain;
+    use crate::scripted_chain;
 
     const SECOND: Duration = Duration::from_secs(1);
 

@@ -23,16 +23,14 @@ use quorate_policy::{
     chain::{Address, Asset},
 };
 
-pub(crate) use self::{
-    balances::{MAX_BALANCES, TronBalances},
-    blocks::TronBlocks,
-};
+pub(crate) use self::balances::{MAX_BALANCES, TronBalances};
+pub use self::blocks::TronBlocks;
 use self::{
     node::{Block, Node, Prices},
     polling::ReceiptReads,
     transaction::{RoundTransaction, TronAddress},
 };
-use crate::chains::{
+use crate::{
     driver::{Account, Driver, DriverFactory, Job, Plan, Problem, Progress, Workload},
     rpc::RpcError,
     tracker::{HeadSource, PolledValue},

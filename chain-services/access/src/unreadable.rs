@@ -12,7 +12,7 @@ use quorate_policy::chain::Address;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, value::RawValue};
 
-use crate::chains::{
+use crate::{
     movement::Block,
     rpc::{Endpoint, RpcError},
 };
@@ -22,13 +22,13 @@ const MAX_WHOLLY_UNREADABLE: usize = 32;
 
 /// A transaction whose movements may be missing from its block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UnreadableTransaction {
+pub struct UnreadableTransaction {
     /// Its index in the block, from zero. One that the block does not list follows the last.
-    pub(crate) position: usize,
+    pub position: usize,
     /// Its hash or signature, if that is well-formed.
-    pub(crate) id: Option<String>,
+    pub id: Option<String>,
     /// The watched addresses that occur anywhere in its JSON.
-    pub(crate) addresses: BTreeSet<Address>,
+    pub addresses: BTreeSet<Address>,
 }
 
 /// Returns the value at a JSON pointer, whatever the other fields hold.

@@ -6,6 +6,12 @@ mod load;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
+use quorate_chain_access::{
+    capabilities::{self, Capability, Service},
+    configured::Chains,
+    rpc::{Endpoint, RpcError},
+    settings::ChainSettings,
+};
 use quorate_client::{
     Client,
     admin::Wallet,
@@ -23,18 +29,9 @@ use quorate_policy::{
 
 use self::books::Rotation;
 use crate::{
-    chains::{
-        capabilities::{self, Capability, Service},
-        configured::Chains,
-        rpc::{Endpoint, RpcError},
-        settings::ChainSettings,
-    },
-    programs::{
-        cluster::{connect, parse_policy},
-        service::{self, RunError},
-        settings::Config,
-        watcher::settings::WatchSettings,
-    },
+    cluster::{connect, parse_policy},
+    service::{self, RunError},
+    settings::{Config, WatchSettings},
 };
 
 /// The result of one check.
@@ -314,10 +311,10 @@ fn check_fee_cap(policy: &Document, wallet: &str, fee: Amount) -> Result<String,
 
 #[cfg(test)]
 mod tests {
+    use quorate_chain_access::rpc::scripted::{self, reply};
     use serde_json::json;
 
     use super::*;
-    use crate::chains::rpc::scripted::{self, reply};
 
     #[test]
     fn a_cap_that_pays_no_token_transfer_fails_only_a_wallet_with_tokens() {

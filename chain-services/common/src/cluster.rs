@@ -1,6 +1,5 @@
 //! The connection to the coordinator, which is trusted for liveness only.
 
-use parking_lot::Mutex;
 use std::{
     sync::{
         Arc,
@@ -9,7 +8,9 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use prost::Message as _;
+use quorate_chain_access::{text::printable, time::now_ms};
 use quorate_client::{Ask, Client, Error, Fix, Options, Prepared, Stop};
 use quorate_policy::{
     document::Document, evaluate::Code, initiator::InitiatorKey, intent::SignedIntent,
@@ -21,24 +22,24 @@ use quorate_proto::{
 };
 use tokio::sync::Semaphore;
 
-use crate::{
-    programs::{metrics::Metrics, settings::Config},
-    text::printable,
-    time::now_ms,
-};
+use crate::{metrics::Metrics, settings::Config};
 
 const LOG_TARGET: &str = "quorate_relayer::cluster";
 
 /// The pause after a failed call to the coordinator.
-pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const SIGNING_WAIT: Duration = Duration::from_secs(30);
 
 /// A relayer's or observer's connection, key and copy of the policy.
-pub(crate) struct Cluster {
-    pub(crate) client: Client,
-    pub(crate) id: String,
-    pub(crate) key: Box<dyn InitiatorKey>,
-    pub(crate) metrics: Arc<Metrics>,
+pub struct Cluster {
+    /// The connection.
+    pub client: Client,
+    /// The service's id in the policy.
+    pub id: String,
+    /// Its signing key.
+    pub key: Box<dyn InitiatorKey>,
+    /// Its counters.
+    pub metrics: Arc<Metrics>,
     policy: Mutex<(Vec<u8>, Arc<Document>)>,
     is_watcher: bool,
     report_dates: ReportDates,
@@ -73,22 +74,24 @@ impl ReportDates {
 
 /// Returns whether the coordinator has refused a report for now, as it does one that is dated in
 /// the future. The client reports the code `NotYet` as this error.
-pub(crate) const fn is_too_early(error: &Error) -> bool {
+pub const fn is_too_early(error: &Error) -> bool {
     matches!(error, Error::Ask(Ask::Approvals { .. }))
 }
 
 /// A cluster's refusal to sign an attempt.
 #[derive(Debug)]
-pub(crate) struct AttemptRefusal {
-    pub(crate) kind: RefusalKind,
+pub struct AttemptRefusal {
+    /// The cause.
+    pub kind: RefusalKind,
     /// Whether only limits deny it.
-    pub(crate) is_limit: bool,
-    pub(crate) message: String,
+    pub is_limit: bool,
+    /// The cluster's explanation, safe to log.
+    pub message: String,
 }
 
 /// The cause of a [`AttemptRefusal`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RefusalKind {
+pub enum RefusalKind {
     /// Another request holds the conflict key.
     Conflict,
     /// The policy does not allow it now, for example because of a limit or a freeze.
@@ -130,7 +133,8 @@ pub(crate) async fn connect(config: &Config) -> Result<(Client, Vec<u8>), Error>
     Ok((client, policy))
 }
 
-pub(crate) fn parse_policy(text: &[u8]) -> Result<Document, Error> {
+/// Parses a policy that the coordinator has returned.
+pub fn parse_policy(text: &[u8]) -> Result<Document, Error> {
     Document::parse(text).map_err(|_| {
         let message = "cannot parse the active policy; upgrade this program".to_owned();
         Stop::WrongAnswer { message }.into()
@@ -139,7 +143,7 @@ pub(crate) fn parse_policy(text: &[u8]) -> Result<Document, Error> {
 
 impl Cluster {
     /// Waits until the coordinator is reachable and has a policy.
-    pub(crate) async fn open(
+    pub async fn open(
         config: &Config,
         key: Box<dyn InitiatorKey>,
         metrics: Arc<Metrics>,
@@ -179,16 +183,18 @@ impl Cluster {
         })
     }
 
-    pub(crate) fn policy(&self) -> Arc<Document> {
+    /// Returns the policy that was fetched last.
+    pub fn policy(&self) -> Arc<Document> {
         Arc::clone(&self.policy.lock().1)
     }
 
-    pub(crate) fn policy_text(&self) -> Vec<u8> {
+    /// Returns the text of that policy.
+    pub fn policy_text(&self) -> Vec<u8> {
         self.policy.lock().0.clone()
     }
 
     /// Fetches the active policy, and returns whether it has changed.
-    pub(crate) async fn refresh_policy(&self) -> Result<bool, Error> {
+    pub async fn refresh_policy(&self) -> Result<bool, Error> {
         let mut text = self.client.policy(0).await?.document.to_vec();
         if self.is_watcher && text != self.policy_text() {
             text = self.client.confirmed_policy().await?;
@@ -203,17 +209,15 @@ impl Cluster {
         Ok(true)
     }
 
-    pub(crate) async fn poll(
-        &self,
-        query: v1::PollTransfersQuery,
-    ) -> Result<v1::TransferWork, Error> {
+    /// Waits for a page of changed transfers.
+    pub async fn poll(&self, query: v1::PollTransfersQuery) -> Result<v1::TransferWork, Error> {
         let wait = Duration::from_millis(query.wait_ms.into());
         let mut service = self.client.transfers_api();
         self.client.with_extended_timeout(wait, service.poll_transfers(query)).await
     }
 
     /// Has an attempt signed, and returns the verified transaction. Retries until it expires.
-    pub(crate) async fn sign(&self, attempt: &SignedIntent) -> Result<Vec<u8>, AttemptRefusal> {
+    pub async fn sign(&self, attempt: &SignedIntent) -> Result<Vec<u8>, AttemptRefusal> {
         let request = async || {
             let prepared = Prepared::from_bytes(&attempt.encode())?;
             let _turn = self.signing.acquire().await;
@@ -235,7 +239,8 @@ impl Cluster {
         }
     }
 
-    pub(crate) async fn report(
+    /// Signs and sends a report of transfers and balances.
+    pub async fn report(
         &self,
         transfers: Vec<v1::ChainReport>,
         balances: Vec<v1::Balance>,
@@ -260,10 +265,7 @@ impl Cluster {
 
     /// Asks the nodes to end a round in which nothing was signed. Returns whether the round or its
     /// transfer has ended: the coordinator ignores the call for a transfer that it is closing.
-    pub(crate) async fn request_commitments(
-        &self,
-        blocked: v1::ChainReport,
-    ) -> Result<bool, Error> {
+    pub async fn request_commitments(&self, blocked: v1::ChainReport) -> Result<bool, Error> {
         let round = blocked.round;
         let is_signed = |it: &v1::TransferAttempt| {
             it.round == round && it.state() == v1::RequestState::Released
@@ -309,7 +311,8 @@ impl Cluster {
         Ok(v1::SignedRelayerReport { report: report.into(), signature: signature.to_vec().into() })
     }
 
-    pub(crate) async fn sign_hash(&self, hash: [u8; 32]) -> Result<[u8; 64], Error> {
+    /// Signs with the service's key. A device's failure counts as an outage.
+    pub async fn sign_hash(&self, hash: [u8; 32]) -> Result<[u8; 64], Error> {
         let signed = self.key.sign_message(hash).await;
         signed.map_err(|it| quorate_client::Retry::Unavailable { message: it.to_string() }.into())
     }

@@ -1,21 +1,53 @@
 //! A private SQLite file that one process has open, and that belongs to one service.
 
-use parking_lot::Mutex;
 use std::{os::unix::fs::OpenOptionsExt as _, path::Path, sync::Arc, time::Duration};
 
-use quorate_file_guard::{SqliteGuard, disk::sync_folder_of};
-use rusqlite::{Connection, Transaction};
-
-use super::{JournalError, storage};
+use parking_lot::Mutex;
+use quorate_file_guard::{LostFile, SqliteGuard, disk::sync_folder_of};
+use rusqlite::{Connection, ErrorCode, Transaction};
 
 const VERSION: i64 = 1;
 const IDENTITY: &str = "
     CREATE TABLE identity (owner TEXT NOT NULL, instance TEXT NOT NULL) STRICT;
     PRAGMA user_version = 1;";
 
+/// An error of the journal. The service stops on each of them.
+#[derive(Debug, thiserror::Error)]
+pub enum JournalError {
+    /// Another process has it open.
+    #[error("the journal is in use by another process; give each instance its own journal")]
+    InUse,
+    /// It belongs to another relayer or cluster.
+    #[error("the journal belongs to {0}; set `journal` to another file")]
+    OtherOwner(String),
+    /// A later release wrote it.
+    #[error("the journal was written by a newer release; upgrade this program")]
+    Newer,
+    /// It cannot be read or written.
+    #[error("journal failed: {0}; check the disk, or move the journal away to start a new one")]
+    Storage(String),
+    /// It is no longer at its path.
+    #[error("{0}; put the journal back if it was moved, and start the program again")]
+    Lost(#[from] LostFile),
+}
+
+impl From<rusqlite::Error> for JournalError {
+    fn from(error: rusqlite::Error) -> Self {
+        match error.sqlite_error_code() {
+            Some(ErrorCode::DatabaseBusy) => Self::InUse,
+            _ => storage(error),
+        }
+    }
+}
+
+/// Wraps the cause of a failed read or write.
+pub fn storage(error: impl std::fmt::Display) -> JournalError {
+    JournalError::Storage(error.to_string())
+}
+
 /// The file of a service's journal.
 #[derive(Clone, Debug)]
-pub(crate) struct Database {
+pub struct Database {
     connection: Arc<Mutex<Connection>>,
     files: Arc<SqliteGuard>,
     instance: String,
@@ -23,7 +55,7 @@ pub(crate) struct Database {
 
 impl Database {
     /// Opens the file of `owner`, or creates it with these tables.
-    pub(crate) fn open(path: &Path, owner: &str, schema: &str) -> Result<Self, JournalError> {
+    pub fn open(path: &Path, owner: &str, schema: &str) -> Result<Self, JournalError> {
         // Signed transactions are private until they are broadcast.
         let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(path);
         // It is closed at once, because closing it later would release the locks of SQLite.
@@ -64,12 +96,12 @@ impl Database {
     }
 
     /// Returns a random id that survives restarts.
-    pub(crate) fn instance(&self) -> &str {
+    pub fn instance(&self) -> &str {
         &self.instance
     }
 
     /// Runs `work` in a transaction, which is on disk, at the journal's path, when this returns.
-    pub(crate) async fn transact<T: Send + 'static>(
+    pub async fn transact<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError> + Send + 'static,
     ) -> Result<T, JournalError> {
@@ -87,7 +119,7 @@ impl Database {
     }
 
     /// Like [`Self::transact`], on the calling thread.
-    pub(crate) fn transact_blocking<T>(
+    pub fn transact_blocking<T>(
         &self,
         work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError>,
     ) -> Result<T, JournalError> {
@@ -101,4 +133,9 @@ impl Database {
         self.files.check_and_rescue(&connection)?;
         Ok(result)
     }
+}
+
+/// Converts a number for SQLite, whose integers are signed. It saturates.
+pub fn integer(ms: u64) -> i64 {
+    i64::try_from(ms).unwrap_or(i64::MAX)
 }

@@ -28,19 +28,21 @@ impl fmt::Debug for Initiator {
 }
 
 /// A request that moves no funds, so that repeating it is harmless.
-pub(crate) struct RepeatableRequest<'a> {
-    pub(crate) wallet: &'a str,
-    pub(crate) raw_tx: Vec<u8>,
+pub struct RepeatableRequest<'a> {
+    /// The selector of the signing wallet.
+    pub wallet: &'a str,
+    /// The bytes to sign.
+    pub raw_tx: Vec<u8>,
     /// The first part of its idempotency keys.
-    pub(crate) kind: &'static str,
+    pub kind: &'static str,
     /// Equal for requests that can stand for each other.
-    pub(crate) purpose: String,
+    pub purpose: String,
 }
 
 impl Initiator {
     /// Submits a request, unless one for the same purpose is open or signed. Returns the one to
     /// wait for.
-    pub(crate) async fn submit_or_resume(
+    pub async fn submit_or_resume(
         &self,
         client: &Client,
         request: RepeatableRequest<'_>,

@@ -21,10 +21,11 @@ const LIMITS: Limits = Limits {
 /// The time in which a request's body must arrive.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) type JsonResponse<B = Bytes> = Response<Full<B>>;
+/// A response whose body is JSON.
+pub type JsonResponse<B = Bytes> = Response<Full<B>>;
 
 /// Refuses an address that other machines could reach.
-pub(crate) fn check_address(listen: SocketAddr) -> Result<(), String> {
+pub fn check_address(listen: SocketAddr) -> Result<(), String> {
     if listen.ip().is_loopback() {
         return Ok(());
     }
@@ -34,7 +35,7 @@ pub(crate) fn check_address(listen: SocketAddr) -> Result<(), String> {
 }
 
 /// Answers requests until the future is dropped.
-pub(crate) async fn serve<B, F>(
+pub async fn serve<B, F>(
     socket: TcpListener,
     respond: impl Fn(Request<Incoming>) -> F + Send + Sync + 'static,
 ) where
@@ -47,18 +48,20 @@ pub(crate) async fn serve<B, F>(
 }
 
 /// Reads a body of at most `limit` bytes.
-pub(crate) async fn read_body(request: Request<Incoming>, limit: usize) -> Result<Bytes, String> {
+pub async fn read_body(request: Request<Incoming>, limit: usize) -> Result<Bytes, String> {
     match timeout(READ_TIMEOUT, Limited::new(request.into_body(), limit).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         _ => Err(format!("the body is incomplete or has more than {limit} bytes")),
     }
 }
 
-pub(crate) fn response(status: StatusCode, json: String) -> JsonResponse {
+/// Returns a response with this JSON text.
+pub fn response(status: StatusCode, json: String) -> JsonResponse {
     response_of(status, json.into())
 }
 
-pub(crate) fn response_of<B: Buf>(status: StatusCode, json: B) -> JsonResponse<B> {
+/// Like [`response`], for any kind of buffer.
+pub fn response_of<B: Buf>(status: StatusCode, json: B) -> JsonResponse<B> {
     let mut response = Response::new(Full::new(json));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));

@@ -1,14 +1,10 @@
 //! The relayer's metrics. Their labels come from the configuration and the policy.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 
+use parking_lot::{Mutex, MutexGuard};
+use quorate_chain_access::{configured::Chains, driver::Problem, time::now_ms};
 use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape};
-
-use crate::{
-    chains::{configured::Chains, driver::Problem},
-    time::now_ms,
-};
 
 const POLLED: MetricDescriptor = MetricDescriptor::gauge(
     "relayer_last_poll_time_seconds",
@@ -59,15 +55,24 @@ const STALLED: MetricDescriptor =
 
 /// A counted event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Event {
+pub enum Event {
+    /// An attempt was signed.
     Signed,
+    /// An attempt was refused.
     Refused,
+    /// A cancellation was signed.
     Cancellation,
+    /// A round was ended without a signature.
     Waived,
+    /// A reorg removed a transaction.
     Reorg,
+    /// A payment became final.
     Final,
+    /// A round ended without a payment.
     Unpaid,
+    /// Gas was sent to a deposit address.
     TopUp,
+    /// An observer confirmed that a round can no longer pay.
     Observed,
 }
 
@@ -85,14 +90,16 @@ const EVENT_NAMES: [(Event, &str); 9] = [
 
 /// The open transfers of one account.
 #[derive(Debug, Default)]
-pub(crate) struct AccountLoad {
-    pub(crate) open: usize,
-    pub(crate) blocked: BTreeMap<Problem, usize>,
+pub struct AccountLoad {
+    /// Their number.
+    pub open: usize,
+    /// The number of those that each problem blocks.
+    pub blocked: BTreeMap<Problem, usize>,
 }
 
 /// The state that metrics are read from.
 #[derive(Debug, Default)]
-pub(crate) struct Metrics(Mutex<State>);
+pub struct Metrics(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -103,19 +110,21 @@ struct State {
 }
 
 impl Metrics {
-    pub(crate) fn polled(&self, is_standby: bool) {
+    /// Notes a successful poll of the coordinator.
+    pub fn polled(&self, is_standby: bool) {
         let mut state = self.state();
         (state.polled_ms, state.is_standby) = (now_ms(), is_standby);
     }
 
-    pub(crate) fn count(&self, event: Event) {
+    /// Counts an event.
+    pub fn count(&self, event: Event) {
         let mut state = self.state();
         let count = state.events.entry(event).or_default();
         *count = count.saturating_add(1);
     }
 
     /// Replaces an account's load, or removes the account.
-    pub(crate) fn set_load(&self, account: &str, load: Option<AccountLoad>) {
+    pub fn set_load(&self, account: &str, load: Option<AccountLoad>) {
         let mut state = self.state();
         match load {
             Some(load) => state.accounts.insert(account.to_owned(), load),
@@ -123,7 +132,8 @@ impl Metrics {
         };
     }
 
-    pub(crate) fn fill(&self, scrape: &mut Scrape) {
+    /// Adds all values to a scrape.
+    pub fn fill(&self, scrape: &mut Scrape) {
         let state = self.state();
         scrape.put(&POLLED, &[], Milliseconds(state.polled_ms));
         scrape.put(&STANDBY, &[], state.is_standby);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use quorate_chain_access::configured::Chains;
 use quorate_client::Error;
 use quorate_io::bounded;
 use quorate_policy::cluster::ClusterFile;
@@ -11,10 +12,7 @@ use quorate_service::{
     systemd,
 };
 
-use crate::{
-    chains::configured::Chains,
-    programs::{journal::JournalError, metrics, settings::Config},
-};
+use crate::{database::JournalError, metrics, settings::Config};
 
 /// The error that stopped a relayer, observer or watcher.
 #[derive(Debug, thiserror::Error)]
@@ -44,11 +42,13 @@ impl RunError {
     }
 }
 
-pub(crate) fn chains(config: &Config) -> Result<Chains, RunError> {
+/// Prepares the endpoints of the configured chains.
+pub fn chains(config: &Config) -> Result<Chains, RunError> {
     Chains::of(&config.chains).map_err(RunError::Config)
 }
 
-pub(crate) fn cluster_file(config: &Config) -> Result<ClusterFile, RunError> {
+/// Reads the configured cluster file.
+pub fn cluster_file(config: &Config) -> Result<ClusterFile, RunError> {
     let invalid =
         |error: String| RunError::Config(format!("{}: {error}", config.cluster.display()));
     let bytes = bounded::read(&config.cluster, bounded::CONFIG_FILE);
@@ -57,7 +57,7 @@ pub(crate) fn cluster_file(config: &Config) -> Result<ClusterFile, RunError> {
 }
 
 /// Serves metrics and reports readiness while `work` runs.
-pub(crate) async fn supervise(
+pub async fn supervise(
     config: &Config,
     chains: Arc<Chains>,
     fill: Box<dyn Fn(&mut Scrape) + Send + Sync>,

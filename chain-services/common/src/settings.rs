@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use std::{
     path::{Path, PathBuf},
@@ -13,12 +14,10 @@ use quorate_policy::id::MachineId;
 use quorate_service::metrics;
 use quorate_tls::config::Files;
 
-use crate::{
-    chains::{
-        access::ChainAccess,
-        settings::{ChainSettings, read_chains},
-    },
-    programs::watcher::settings::WatchSettings,
+pub use self::watch::{BookSettings, WatchSettings};
+use quorate_chain_access::{
+    access::ChainAccess,
+    settings::{ChainSettings, read_chains},
 };
 
 /// The configuration of a relayer, observer or watcher.
@@ -95,22 +94,20 @@ impl Config {
     }
 }
 
-impl ChainAccess {
-    /// Reads a relayer's or watcher's configuration, or a file with only its `chain` and `endpoint`
-    /// tables. Returns all problems.
-    #[must_use]
-    pub fn examine_text(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
-        let mut reader = Reader::new(text);
-        if reader.has_table("tls") {
-            let (config, problems) = Config::examine_text(path, text);
-            return (config.map(|config| Self(config.chains)), problems);
-        }
-        let chains = read_chains(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
-        (Some(Self(chains)), reader.finish())
+/// Reads the endpoints of a relayer's or watcher's configuration, or of a file with only its
+/// `chain` and `endpoint` tables. Returns all problems.
+pub fn examine_endpoints(path: &Path, text: &str) -> (Option<ChainAccess>, Vec<Problem>) {
+    let mut reader = Reader::new(text);
+    if reader.has_table("tls") {
+        let (config, problems) = Config::examine_text(path, text);
+        return (config.map(|config| ChainAccess::new(config.chains)), problems);
     }
+
+    let chains = read_chains(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
+    (Some(ChainAccess::new(chains)), reader.finish())
 }
 
-pub(crate) fn identifier(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<String> {
+fn identifier(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<String> {
     let text = reader.text(table, key, None)?;
     if MachineId::parse(&text).is_err() {
         reader.complain(table, key, format!("{key} must be 1 to 64 characters of a-z 0-9 . _ : -"));

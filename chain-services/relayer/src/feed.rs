@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use quorate_chain_common::cluster::{Cluster, RETRY_PAUSE};
 use quorate_client::Error;
 use quorate_policy::{
     amount::Amount,
@@ -21,10 +22,7 @@ use quorate_proto::{
     v1,
 };
 
-use crate::programs::{
-    cluster::{Cluster, RETRY_PAUSE},
-    journal::SignedAttempt,
-};
+use crate::journal::SignedAttempt;
 
 const LOG_TARGET: &str = "quorate_relayer::feed";
 

@@ -3,20 +3,17 @@
 //! An attempt is written before it is submitted, and its signed bytes before they are broadcast. A
 //! round keeps its first conflict key, whatever the coordinator later says.
 
-mod database;
 #[cfg(test)]
 mod tests;
 
 use std::path::Path;
 
 use prost::Message as _;
-use quorate_file_guard::LostFile;
+use quorate_chain_access::driver::Digest;
+use quorate_chain_common::database::{Database, JournalError, integer, storage};
 use quorate_policy::{intent::SignedIntent, payload::Attempt};
 use quorate_proto::v1;
-use rusqlite::{ErrorCode, OptionalExtension as _, Transaction, params};
-
-pub(crate) use self::database::Database;
-use crate::chains::driver::Digest;
+use rusqlite::{OptionalExtension as _, Transaction, params};
 
 const SCHEMA: &str = "
     CREATE TABLE rounds (
@@ -38,39 +35,6 @@ const SCHEMA: &str = "
 const MAX_DUE_CLEANUPS: u32 = 64;
 /// The time for which a closed round is kept after its transfer has expired: 30 days.
 const RETENTION_MS: u64 = 30 * 24 * 3_600_000;
-
-/// An error of the journal. The service stops on each of them.
-#[derive(Debug, thiserror::Error)]
-pub enum JournalError {
-    /// Another process has it open.
-    #[error("the journal is in use by another process; give each instance its own journal")]
-    InUse,
-    /// It belongs to another relayer or cluster.
-    #[error("the journal belongs to {0}; set `journal` to another file")]
-    OtherOwner(String),
-    /// A later release wrote it.
-    #[error("the journal was written by a newer release; upgrade this program")]
-    Newer,
-    /// It cannot be read or written.
-    #[error("journal failed: {0}; check the disk, or move the journal away to start a new one")]
-    Storage(String),
-    /// It is no longer at its path.
-    #[error("{0}; put the journal back if it was moved, and start the program again")]
-    Lost(#[from] LostFile),
-}
-
-impl From<rusqlite::Error> for JournalError {
-    fn from(error: rusqlite::Error) -> Self {
-        match error.sqlite_error_code() {
-            Some(ErrorCode::DatabaseBusy) => Self::InUse,
-            _ => storage(error),
-        }
-    }
-}
-
-pub(crate) fn storage(error: impl std::fmt::Display) -> JournalError {
-    JournalError::Storage(error.to_string())
-}
 
 /// An attempt with its decoded payload.
 #[derive(Clone, Debug)]
@@ -334,8 +298,4 @@ fn insert(
     let mut add = tx.prepare_cached("INSERT OR IGNORE INTO attempts VALUES (?1, ?2, ?3, NULL)")?;
     add.execute(params![attempt.intent.digest(), account, attempt.intent.encode()])?;
     Ok(())
-}
-
-pub(crate) fn integer(ms: u64) -> i64 {
-    i64::try_from(ms).unwrap_or(i64::MAX)
 }

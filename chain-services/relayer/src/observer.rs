@@ -3,6 +3,17 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
+use quorate_chain_access::{
+    configured::{Chains, OpenAccount},
+    driver::{AttemptRecord, AttemptState, Digest, Job, Progress, SignedTransaction},
+    time::{MonotonicTime, now_ms},
+};
+use quorate_chain_common::{
+    cluster::Cluster,
+    metrics::{Event, Metrics},
+    service::{self, RunError},
+    settings::Config,
+};
 use quorate_policy::{
     initiator::InitiatorKey,
     payload::{Observation, RoundEnd, SignedObservation},
@@ -13,19 +24,8 @@ use quorate_proto::{
 };
 
 use crate::{
-    chains::{
-        configured::{Chains, OpenAccount},
-        driver::{AttemptRecord, AttemptState, Digest, Job, Progress, SignedTransaction},
-    },
-    programs::{
-        cluster::Cluster,
-        feed::{Feed, ListedAttempt, TransferUpdate},
-        metrics::{Event, Metrics},
-        relayer::worker::record_of,
-        service::{self, RunError},
-        settings::Config,
-    },
-    time::{MonotonicTime, now_ms},
+    feed::{Feed, ListedAttempt, TransferUpdate},
+    relayer::worker::record_of,
 };
 
 const LOG_TARGET: &str = "quorate_relayer::observer";
@@ -266,6 +266,7 @@ async fn prove_unpaid(mut open: OpenAccount, job: &Job) -> Result<Option<u64>, S
 
 #[cfg(test)]
 mod tests {
+    use quorate_chain_access::{evm::FACTORY, scripted_chain};
     use quorate_policy::{
         amount::Amount,
         chain::{Address, Asset},
@@ -273,10 +274,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::{
-        chains::{evm::FACTORY, scripted_chain},
-        fixtures,
-    };
+    use crate::fixtures;
 
     fn retried() -> TransferUpdate {
         let retry = RoundEnd::Retry(fixtures::transfer());

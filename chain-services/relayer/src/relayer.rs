@@ -12,7 +12,6 @@ mod reports;
 mod top_up;
 pub(super) mod worker;
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, HashMap},
     pin::pin,
@@ -24,6 +23,15 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
+use quorate_chain_access::{configured::Chains, driver::Digest, time::now_ms};
+use quorate_chain_common::{
+    cluster::Cluster,
+    database::JournalError,
+    metrics::Metrics,
+    service::{self, RunError},
+    settings::Config,
+};
 use quorate_policy::{chain::Asset, document::relayer::relayers, initiator::InitiatorKey};
 use tokio::{
     sync::{Notify, mpsc},
@@ -32,16 +40,8 @@ use tokio::{
 
 use self::{quotes::MAX_WANTED, reports::ReportQueue, top_up::GasStation};
 use crate::{
-    chains::{configured::Chains, driver::Digest},
-    programs::{
-        cluster::Cluster,
-        feed::{Feed, TransferUpdate},
-        journal::{Journal, JournalError},
-        metrics::Metrics,
-        service::{self, RunError},
-        settings::Config,
-    },
-    time::now_ms,
+    feed::{Feed, TransferUpdate},
+    journal::Journal,
 };
 
 const LOG_TARGET: &str = "quorate_relayer::relayer";

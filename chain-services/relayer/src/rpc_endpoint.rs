@@ -149,7 +149,7 @@ impl RpcServer {
                 let service = Arc::clone(&service);
                 async move { service.respond(request).await }
             };
-            crate::programs::loopback::serve(self.listener, respond).await;
+            quorate_chain_common::loopback::serve(self.listener, respond).await;
         })
     }
 }

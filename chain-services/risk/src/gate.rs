@@ -12,6 +12,8 @@ use std::{io, net::SocketAddr, sync::Arc};
 use ed25519_dalek::{Signer as _, SigningKey};
 use futures_util::future::BoxFuture;
 use hyper::{Method, Request, StatusCode, body::Incoming, header::ORIGIN};
+use quorate_chain_access::text::printable;
+use quorate_chain_common::loopback::{self, JsonResponse};
 use quorate_client::Client;
 use quorate_policy::gate::{Answer, signed_bytes};
 use serde_json::json;
@@ -19,10 +21,6 @@ use tokio::net::TcpListener;
 
 use self::tracker::Tracker;
 use super::settings::RiskRules;
-use crate::{
-    programs::loopback::{self, JsonResponse},
-    text::printable,
-};
 
 const LOG_TARGET: &str = "quorate_relayer::risk::gate";
 

@@ -1,10 +1,15 @@
 //! Anomaly rules: a risk gate that asks for approvals when a payment is unusual for its wallet, and
 //! a replay of the same rules over past requests.
+//!
+//! Operators filter logs by target. A module that logs therefore names its `LOG_TARGET`, which
+//! stays the same when the module moves.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+#![forbid(unsafe_code)]
 
 mod baseline;
 mod finding;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzzing;
+mod fuzzing;
 mod gate;
 mod history;
 mod payment;
@@ -15,12 +20,11 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
-/// The items that the CLI needs.
-pub(crate) mod api {
-    pub use super::{
-        finding::AnomalyRule,
-        gate::{RiskGate, RiskGateError, RiskGateSettings},
-        replay::{FlaggedRequest, RiskReplay, RiskReplayQuery},
-        settings::RiskRules,
-    };
-}
+#[cfg(any(test, feature = "fuzzing"))]
+pub use crate::fuzzing::parse_gate_question;
+pub use crate::{
+    finding::AnomalyRule,
+    gate::{RiskGate, RiskGateError, RiskGateSettings},
+    replay::{FlaggedRequest, RiskReplay, RiskReplayQuery},
+    settings::RiskRules,
+};

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_chain_access::{text::printable, tokens::covers};
+use quorate_chain_common::cluster::parse_policy;
 use quorate_client::{Client, Error, RequestId, Status, admin::Wallet};
 use quorate_policy::{
     amount::Amount,
@@ -17,7 +19,6 @@ use quorate_policy::{
 };
 
 use super::finding::{AnomalyRule, Finding};
-use crate::{chains::tokens::covers, programs::cluster::parse_policy, text::printable};
 
 /// A request that moves value out of a wallet.
 #[derive(Clone, Debug)]

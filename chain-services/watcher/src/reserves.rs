@@ -6,14 +6,13 @@ mod verify;
 
 use std::collections::BTreeSet;
 
-use quorate_policy::chain::{Address, Asset, Chain};
-
-use crate::chains::{
+use quorate_chain_access::{
     access::{ChainAccess, ChainError},
     bitcoin, evm,
     holdings::{Comparison, Snapshot},
     solana,
 };
+use quorate_policy::chain::{Address, Asset, Chain};
 
 pub(crate) mod api {
     pub use super::{

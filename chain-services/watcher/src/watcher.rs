@@ -24,7 +24,6 @@ mod follower;
 mod metrics;
 mod requests;
 mod response;
-pub(crate) mod settings;
 mod source;
 mod stalls;
 mod store;
@@ -35,23 +34,20 @@ use std::{convert::Infallible, path::Path, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt as _, future::BoxFuture};
 use quorate_audit::{LogKey, Trust};
+use quorate_chain_access::{configured::Chains, rpc::RpcError, time::now_ms};
+use quorate_chain_common::{
+    cluster::{Cluster, RETRY_PAUSE},
+    database::{Database, JournalError},
+    initiator::Initiator,
+    service::{self, RunError},
+    settings::{Config, WatchSettings},
+};
 use quorate_client::Error;
 use quorate_policy::{chain::Family, cluster::ClusterFile, initiator::InitiatorKey};
 use quorate_service::record::{self, Recorder};
 use tokio::{sync::watch, task::JoinSet};
 
-use self::{directory::Directories, metrics::WatcherMetrics, settings::WatchSettings};
-use crate::{
-    chains::{configured::Chains, rpc::RpcError},
-    programs::{
-        cluster::{Cluster, RETRY_PAUSE},
-        initiator::Initiator,
-        journal::{Database, JournalError},
-        service::{self, RunError},
-        settings::Config,
-    },
-    time::now_ms,
-};
+use self::{directory::Directories, metrics::WatcherMetrics};
 
 const LOG_TARGET: &str = "quorate_relayer::watcher";
 

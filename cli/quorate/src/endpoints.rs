@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use quorate_chain_common::settings::examine_endpoints;
 use quorate_node_cli::config::ConfigFile;
 use quorate_policy::chain::Chain;
-use quorate_relayer::{ChainAccess, ChainError};
+use quorate_chain_access::access::{ChainAccess, ChainError};
 
 use crate::{
     args::endpoints::EndpointArgs,
@@ -18,7 +19,7 @@ pub(crate) fn open(args: &EndpointArgs, chains: &BTreeSet<Chain>) -> Result<Chai
         return Err(fail.hint("pass --rpc URL, or --endpoints with the relayer's configuration"));
     }
     if let Some(path) = &args.endpoints {
-        let access = ConfigFile::trusted(path).and_then(|it| it.strict(ChainAccess::examine_text));
+        let access = ConfigFile::trusted(path).and_then(|it| it.strict(examine_endpoints));
         return access.map_err(Fail::from);
     }
     let only = chains.first().copied().filter(|_| chains.len() == 1);

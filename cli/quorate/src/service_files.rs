@@ -26,7 +26,7 @@ impl ServiceFiles {
             ((Some(config), _), _) => (config.store, config.cluster, config.audit),
             (_, (Some(config), _)) => (config.store, config.cluster, config.audit),
             ((_, as_node), (_, as_coordinator)) => {
-                let watcher = quorate_relayer::Config::examine_text(path, &text).0;
+                let watcher = quorate_chain_common::settings::Config::examine_text(path, &text).0;
                 let files = watcher.and_then(|it| Some((it.journal, it.cluster, it.watch?.audit)));
                 files
                     .ok_or_else(|| wrong(std::cmp::min_by_key(as_node, as_coordinator, Vec::len)))?

@@ -4,7 +4,7 @@ use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_policy::transaction::{Hash, RootKey, Scheme, Task, assemble, decode};
 use quorate_policy::{address, chain::Chain, message};
-use quorate_relayer::{RESERVES_STATEMENT, ReserveProof, ReserveReport};
+use quorate_watcher::{RESERVES_STATEMENT, ReserveProof, ReserveReport};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 

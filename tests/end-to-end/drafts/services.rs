@@ -4,6 +4,7 @@ mod vaults;
 
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
+use quorate_chain_common::settings::Config;
 use quorate_policy::{
     chain::{Asset, Kind},
     document::{
@@ -13,7 +14,6 @@ use quorate_policy::{
     },
     id::WalletId,
 };
-use quorate_relayer::Config;
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;
 

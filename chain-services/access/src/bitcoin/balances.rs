@@ -8,7 +8,7 @@ use quorate_policy::{
 };
 
 use super::{coins::total, node::Node, script_of};
-use crate::chains::{
+use crate::{
     balances::Reading,
     rpc::{Endpoint, Endpoints, RpcError},
 };

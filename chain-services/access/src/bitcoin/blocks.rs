@@ -17,7 +17,7 @@ use quorate_policy::{
 
 use self::changes::{Payment, add_spend};
 use super::{DEFAULT_CONFIRMATIONS, node::Node, script_of};
-use crate::chains::{
+use crate::{
     changes::{Cause, ChangeLog},
     directory::Directory,
     movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
@@ -29,10 +29,13 @@ const MAX_COUNTERPARTIES: usize = 256;
 
 /// An output of a watched address.
 #[derive(Clone, Debug)]
-pub(crate) struct WatchedCoin {
-    pub(crate) outpoint: String,
-    pub(crate) address: Address,
-    pub(crate) value: u64,
+pub struct WatchedCoin {
+    /// Its transaction and index, as `TXID:INDEX`.
+    pub outpoint: String,
+    /// Its owner.
+    pub address: Address,
+    /// In satoshi.
+    pub value: u64,
 }
 
 pub(super) fn address_of(chain: Chain, script: &Script) -> Option<Address> {
@@ -144,18 +147,20 @@ fn add_transaction(
 
 /// The blocks of a Bitcoin network at one endpoint.
 #[derive(Clone)]
-pub(crate) struct BitcoinBlocks {
+pub struct BitcoinBlocks {
     node: Node,
     confirmations: u64,
 }
 
 impl BitcoinBlocks {
-    pub(crate) fn new(endpoint: Endpoint, confirmations: Option<u64>) -> Self {
+    /// A block is final at this depth, or by default at six.
+    pub fn new(endpoint: Endpoint, confirmations: Option<u64>) -> Self {
         let confirmations = confirmations.unwrap_or(DEFAULT_CONFIRMATIONS);
         Self { node: Node::new(Endpoints::only(endpoint)), confirmations }
     }
 
-    pub(crate) async fn head(&self) -> Result<Head, RpcError> {
+    /// Reads the newest block.
+    pub async fn head(&self) -> Result<Head, RpcError> {
         let tip = self.node.tip().await?;
         let final_height = tip.height.saturating_add(1).saturating_sub(self.confirmations);
         Ok(Head {
@@ -167,7 +172,7 @@ impl BitcoinBlocks {
     }
 
     /// Looks up the unspent coins of addresses in one call. Also returns the height of the scan.
-    pub(crate) async fn scan(
+    pub async fn scan(
         &self,
         chain: Chain,
         addresses: &[Address],
@@ -188,7 +193,7 @@ impl BitcoinBlocks {
     }
 
     /// Looks up the watched coins that a block spends. Returns `None` if the endpoint cannot tell.
-    pub(crate) async fn spent_coins(
+    pub async fn spent_coins(
         &self,
         block: &BitcoinBlock,
         directory: &Directory,
@@ -206,7 +211,8 @@ impl BitcoinBlocks {
         Ok(complete.map(|outputs| block.inputs().zip(outputs).filter_map(coin).collect()))
     }
 
-    pub(crate) async fn block(&self, height: u64) -> Result<BitcoinBlock, RpcError> {
+    /// Downloads a block, and verifies it against its hash.
+    pub async fn block(&self, height: u64) -> Result<BitcoinBlock, RpcError> {
         let hash = self.node.hash_at(height).await?;
         Ok(BitcoinBlock { height, hash, content: self.node.block(hash).await? })
     }
@@ -214,7 +220,7 @@ impl BitcoinBlocks {
 
 /// A downloaded block. An input names only an outpoint, so the caller must track the watched coins
 /// to learn the block's movements.
-pub(crate) struct BitcoinBlock {
+pub struct BitcoinBlock {
     height: u64,
     hash: BlockHash,
     content: ::bitcoin::Block,
@@ -222,7 +228,7 @@ pub(crate) struct BitcoinBlock {
 
 impl BitcoinBlock {
     /// Returns its outputs to watched addresses.
-    pub(crate) fn created_coins(&self, directory: &Directory) -> Vec<WatchedCoin> {
+    pub fn created_coins(&self, directory: &Directory) -> Vec<WatchedCoin> {
         let mut created = Vec::new();
         for tx in &self.content.txdata {
             let mut txid = None;
@@ -242,12 +248,13 @@ impl BitcoinBlock {
         self.content.txdata.iter().skip(1).flat_map(|tx| &tx.input)
     }
 
-    pub(crate) fn spent_outpoints(&self) -> Vec<String> {
+    /// Returns all coins that it spends, watched or not.
+    pub fn spent_outpoints(&self) -> Vec<String> {
         self.inputs().map(|input| input.previous_output.to_string()).collect()
     }
 
     /// Returns whether it may spend a watched coin that is not among the known ones.
-    pub(crate) fn may_spend_other_coins(
+    pub fn may_spend_other_coins(
         &self,
         directory: &Directory,
         known: &HashMap<String, WatchedCoin>,
@@ -265,7 +272,7 @@ impl BitcoinBlock {
 
     /// Returns the watched P2WPKH coins that its witnesses name. Their values are unknown and count
     /// as zero. Other scripts are left out, because anybody can imitate a `scriptSig`.
-    pub(crate) fn revealed_coins(&self, directory: &Directory) -> Vec<WatchedCoin> {
+    pub fn revealed_coins(&self, directory: &Directory) -> Vec<WatchedCoin> {
         let coin = |input: &TxIn| {
             let script = spent_script(input).filter(|it| it.is_p2wpkh())?;
             let address = address_of(directory.chain, &script).filter(|it| directory.has(*it))?;
@@ -275,7 +282,7 @@ impl BitcoinBlock {
     }
 
     /// Finds its movements and changes. `spent` holds the watched coins that it spends, by outpoint.
-    pub(crate) fn with_movements(
+    pub fn with_movements(
         &self,
         directory: &Directory,
         spent: &HashMap<String, WatchedCoin>,

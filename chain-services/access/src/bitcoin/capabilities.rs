@@ -7,7 +7,7 @@ use super::{
     node::{BlockId, Node},
     scan::is_scanning,
 };
-use crate::chains::{
+use crate::{
     capabilities::{
         EndpointCheck,
         Service::{Relayer, Watcher},

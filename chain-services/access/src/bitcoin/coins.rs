@@ -6,7 +6,7 @@ use ::bitcoin::{Block, OutPoint, ScriptBuf};
 use tokio::time::{Instant, timeout};
 
 use super::{node::BlockId, scan_queue::PendingScan, shared_chain::SharedChain};
-use crate::chains::rpc::RpcError;
+use crate::rpc::RpcError;
 
 /// The depth from which a coinbase output can be spent.
 pub(super) const COINBASE_MATURITY: u64 = ::bitcoin::constants::COINBASE_MATURITY as u64;

@@ -5,7 +5,7 @@ use serde_json::json;
 use tokio::sync::Mutex;
 
 use super::node::{BlockId, satoshi};
-use crate::chains::rpc::{Endpoint, Endpoints, RpcError, too_few};
+use crate::rpc::{Endpoint, Endpoints, RpcError, too_few};
 
 const LOG_TARGET: &str = "quorate_relayer::bitcoin::fees";
 

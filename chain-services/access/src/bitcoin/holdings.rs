@@ -13,7 +13,7 @@ use super::{
     node::Node,
     script_of,
 };
-use crate::chains::{
+use crate::{
     holdings::{CONCURRENCY, Comparison, Snapshot, Utxo},
     rpc::{Endpoint, Endpoints, RpcError},
 };

@@ -11,7 +11,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::json;
 
 use super::coins::{COINBASE_MATURITY, Coin};
-use crate::chains::rpc::{Endpoint, Endpoints, ErrorClass, Priority, RpcError};
+use crate::rpc::{Endpoint, Endpoints, ErrorClass, Priority, RpcError};
 
 /// The timeout for a block with its spent outputs, which is several times as large as the block.
 const VERBOSE_BLOCK_TIMEOUT: Duration = Duration::from_secs(120);

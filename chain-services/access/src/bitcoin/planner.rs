@@ -26,11 +26,9 @@ use super::{
     transaction::AttemptTransaction,
 };
 use crate::{
-    chains::{
-        driver::{AttemptRecord, AttemptState, Digest, Job, Plan, Problem, Progress, Workload},
-        obstacle::{Obstacle, saturating_u64},
-        rpc::RpcError,
-    },
+    driver::{AttemptRecord, AttemptState, Digest, Job, Plan, Problem, Progress, Workload},
+    obstacle::{Obstacle, saturating_u64},
+    rpc::RpcError,
     time::{MonotonicTime, to_ms},
 };
 

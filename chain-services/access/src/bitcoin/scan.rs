@@ -17,11 +17,11 @@ use super::{
     coins::{COINBASE_MATURITY, Coin},
     node::{BlockId, Node, block_hash, fail_over, satoshi},
 };
-use crate::chains::rpc::{Endpoint, ErrorClass, Priority, RpcError, too_few};
+use crate::rpc::{Endpoint, ErrorClass, Priority, RpcError, too_few};
 
 /// The most scripts in one call. They take 15 MB, and a node accepts 32 MiB (bitcoin/bitcoin,
 /// `MAX_SIZE` in `src/httpserver.cpp`).
-pub(crate) const MAX_SCRIPTS: usize = 200_000;
+pub const MAX_SCRIPTS: usize = 200_000;
 /// Just below the longest timeout of a call, so that it can be told from other failures.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(15 * 60 - 5);
 const BUSY_PAUSE: Duration = Duration::from_secs(2);
@@ -166,7 +166,7 @@ impl ScanReply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chains::{bitcoin::test_node::TestNode, rpc::scripted};
+    use crate::{bitcoin::test_node::TestNode, rpc::scripted};
 
     #[tokio::test(start_paused = true)]
     async fn slow_refusals_do_not_prolong_the_wait() {

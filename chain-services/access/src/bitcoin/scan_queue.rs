@@ -10,7 +10,7 @@ use super::{
     node::{BlockId, Node},
     scan::MAX_SCRIPTS,
 };
-use crate::chains::rpc::RpcError;
+use crate::rpc::RpcError;
 
 type ScanResult = Result<(BlockId, Vec<Coin>), RpcError>;
 

@@ -8,7 +8,7 @@ use bdk_coin_select::{
 use quorate_policy::bitcoin::MAX_RATE;
 
 use super::coins::{Coin, total};
-use crate::chains::{driver::Problem, obstacle::Obstacle};
+use crate::{driver::Problem, obstacle::Obstacle};
 
 /// The most inputs of one attempt. Each takes a threshold signature.
 pub(super) const MAX_INPUTS: usize = 200;

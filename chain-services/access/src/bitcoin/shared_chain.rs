@@ -17,7 +17,7 @@ use super::{
     node::{BlockId, Node},
     scan_queue::{PendingScan, ScanQueue},
 };
-use crate::chains::{
+use crate::{
     driver::Account,
     rpc::RpcError,
     tracker::{ChainTracker, PolledValue},

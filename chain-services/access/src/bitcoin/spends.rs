@@ -12,7 +12,7 @@ use super::{
     node::BlockId,
     shared_chain::{CACHED_BLOCKS, SharedChain},
 };
-use crate::chains::rpc::RpcError;
+use crate::rpc::RpcError;
 
 /// A search ends this long before the transfer was created, because block times are inexact.
 const TIME_MARGIN_MS: u64 = 6 * 60 * 60 * 1000;

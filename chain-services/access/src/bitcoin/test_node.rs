@@ -1,6 +1,14 @@
 //! A node for unit tests. It has real blocks, checks no rules, and counts its calls.
+#![cfg_attr(
+    not(test),
+    expect(
+        clippy::unwrap_used,
+        clippy::indexing_slicing,
+        reason = "test support: a panic is a failed test"
+    )
+)]
+#![expect(missing_docs, clippy::missing_panics_doc, reason = "test support")]
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{collections::BTreeMap, sync::Arc};
 
 use ::bitcoin::{
@@ -11,14 +19,15 @@ use ::bitcoin::{
     secp256k1::{PublicKey, Secp256k1, SecretKey},
     transaction::Version,
 };
+use parking_lot::{Mutex, MutexGuard};
 use quorate_policy::chain::Address;
 use serde_json::{Value, json};
 
 use super::script_of;
-use crate::chains::{driver::Account, scripted_chain};
+use crate::{driver::Account, scripted_chain};
 
 /// Returns a Taproot address and its key. Number 1 is the wallet's.
-pub(crate) fn key(number: u8) -> (Address, [u8; 33]) {
+pub fn key(number: u8) -> (Address, [u8; 33]) {
     let secp = Secp256k1::new();
     let key = PublicKey::from_secret_key(&secp, &SecretKey::from_slice(&[number; 32]).unwrap());
     let address = ::bitcoin::Address::p2tr(&secp, key.into(), None, Network::Regtest);
@@ -26,7 +35,7 @@ pub(crate) fn key(number: u8) -> (Address, [u8; 33]) {
 }
 
 /// Returns a Taproot key spend. With the null outpoint it is a coinbase.
-pub(crate) fn spend(previous_output: OutPoint, outputs: &[(Address, u64)]) -> Transaction {
+pub fn spend(previous_output: OutPoint, outputs: &[(Address, u64)]) -> Transaction {
     let output = |(to, value): &(Address, u64)| TxOut {
         value: Amount::from_sat(*value),
         script_pubkey: script_of(to).unwrap(),
@@ -41,20 +50,20 @@ pub(crate) fn spend(previous_output: OutPoint, outputs: &[(Address, u64)]) -> Tr
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct TestNode(Arc<Mutex<NodeState>>);
+pub struct TestNode(Arc<Mutex<NodeState>>);
 
 #[derive(Default)]
-pub(crate) struct NodeState {
+pub struct NodeState {
     /// Whether it marks no coinbase outputs and lists no spent outputs, like litecoind 0.21.
-    pub(crate) is_old: bool,
-    pub(crate) is_spent_in_mempool: bool,
+    pub is_old: bool,
+    pub is_spent_in_mempool: bool,
     /// Whether another client's scan runs, until its status is asked for.
-    pub(crate) is_scanning: bool,
+    pub is_scanning: bool,
     /// Whether the next scan gets an oversized reply.
-    pub(crate) is_scan_too_large: bool,
+    pub is_scan_too_large: bool,
     /// The rate in every block, in satoshi per virtual byte.
-    pub(crate) block_rate: u64,
-    pub(crate) blocks: Vec<Block>,
+    pub block_rate: u64,
+    pub blocks: Vec<Block>,
     outputs: BTreeMap<OutPoint, Output>,
     calls: Vec<String>,
 }
@@ -68,24 +77,24 @@ struct Output {
 
 impl TestNode {
     /// Returns a node on which the wallet has a coin of 50,000 satoshi.
-    pub(crate) fn with_coin(confirmations: usize) -> Self {
+    pub fn with_coin(confirmations: usize) -> Self {
         let node = Self::default();
         node.pay(&[(key(1).0, 50_000)]);
         node.mine_empty(confirmations.saturating_sub(1));
         node
     }
 
-    pub(crate) fn state(&self) -> MutexGuard<'_, NodeState> {
+    pub fn state(&self) -> MutexGuard<'_, NodeState> {
         self.0.lock()
     }
 
     /// Counts the calls of a method or an action of `scantxoutset`; for `""`, all calls.
-    pub(crate) fn calls(&self, name: &str) -> usize {
+    pub fn calls(&self, name: &str) -> usize {
         self.state().calls.iter().filter(|it| name.is_empty() || *it == name).count()
     }
 
     /// Mines a payment from a third party, and returns its first output.
-    pub(crate) fn pay(&self, outputs: &[(Address, u64)]) -> OutPoint {
+    pub fn pay(&self, outputs: &[(Address, u64)]) -> OutPoint {
         let mut payment = spend(OutPoint { vout: 0, ..OutPoint::null() }, outputs);
         payment.input[0].witness.clear();
         let txid = payment.compute_txid();
@@ -93,11 +102,11 @@ impl TestNode {
         OutPoint::new(txid, 0)
     }
 
-    pub(crate) fn mine_empty(&self, blocks: usize) {
+    pub fn mine_empty(&self, blocks: usize) {
         (0..blocks).for_each(|_| self.mine(&[], Vec::new()));
     }
 
-    pub(crate) fn mine(&self, rewards: &[(Address, u64)], mut txdata: Vec<Transaction>) {
+    pub fn mine(&self, rewards: &[(Address, u64)], mut txdata: Vec<Transaction>) {
         let state = &mut *self.state();
         txdata.insert(0, spend(OutPoint::null(), rewards));
         for tx in &txdata {
@@ -120,7 +129,7 @@ impl TestNode {
         state.blocks.push(block);
     }
 
-    pub(crate) async fn account(&self) -> Account {
+    pub async fn account(&self) -> Account {
         let (node, (address, public_key)) = (self.clone(), key(1));
         let script = move |method: &str, params: &Value| node.state().answer(method, params);
         scripted_chain::account("bitcoin:regtest", (address, &public_key), script).await

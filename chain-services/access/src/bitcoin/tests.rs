@@ -13,7 +13,7 @@ use super::{
     test_node::{TestNode, key},
     *,
 };
-use crate::chains::{
+use crate::{
     driver::{AttemptState, DepositSources, Draft, SignedTransaction},
     rpc::{ErrorClass, scripted},
     scripted_chain::{MINUTE_MS, abandoned, job, workload},

@@ -18,7 +18,7 @@ use quorate_policy::{
 };
 
 use super::{coins::Coin, script_of, selection::Selection};
-use crate::chains::{
+use crate::{
     driver::{Account, Digest},
     rpc::RpcError,
 };

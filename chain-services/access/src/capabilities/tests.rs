@@ -3,11 +3,9 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    chains::{
-        bitcoin::test_node::{TestNode, key},
-        rpc::scripted::{self, reply},
-    },
+    bitcoin::test_node::{TestNode, key},
     fixtures,
+    rpc::scripted::{self, reply},
 };
 
 /// Returns the capabilities that are not known to be supported.

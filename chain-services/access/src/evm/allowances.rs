@@ -41,12 +41,10 @@ use super::{
     transaction::{Call, UnsignedTransaction, to_amount, to_u256},
 };
 use crate::{
-    chains::{
-        access::{ChainAccess, ChainError},
-        rpc::{Endpoint, Endpoints, Priority, RpcError},
-        tokens::known_tokens,
-    },
+    access::{ChainAccess, ChainError},
+    rpc::{Endpoint, Endpoints, Priority, RpcError},
     time::now_ms,
+    tokens::known_tokens,
 };
 
 sol! {
@@ -120,7 +118,8 @@ pub struct Allowance {
 }
 
 impl Allowance {
-    pub(crate) fn id(&self) -> String {
+    /// Returns a name that is unique among a wallet's allowances.
+    pub fn id(&self) -> String {
         format!("{}-{}-{}", self.standard.as_str(), self.token, self.spender)
     }
 }
@@ -137,11 +136,13 @@ pub struct AllowanceList {
 }
 
 /// An unsigned transaction that revokes an allowance.
-pub(crate) struct RevocationDraft<'a> {
+pub struct RevocationDraft<'a> {
     /// The selector of the sending wallet.
-    pub(crate) wallet: &'a str,
-    pub(crate) nonce: u64,
-    pub(crate) raw_tx: Vec<u8>,
+    pub wallet: &'a str,
+    /// The transaction's nonce.
+    pub nonce: u64,
+    /// The signing payload.
+    pub raw_tx: Vec<u8>,
 }
 
 /// A candidate: an allowance that an event has named.
@@ -226,7 +227,7 @@ impl Grant {
 }
 
 /// The state of each search, by endpoint name and owner.
-pub(crate) type SavedScans = BTreeMap<(String, [u8; 20]), OwnerScan>;
+pub type SavedScans = BTreeMap<(String, [u8; 20]), OwnerScan>;
 
 fn owner_of(wallet: &Wallet) -> Result<Address, ChainError> {
     let invalid = |_| format!("wallet {} has no address on an EVM chain", wallet.id);
@@ -265,19 +266,20 @@ impl Allowances {
     }
 
     /// Returns `None` unless the chain is an EVM chain.
-    pub(crate) fn new(chain: Chain, endpoints: &Endpoints, from_block: u64) -> Option<Self> {
+    pub fn new(chain: Chain, endpoints: &Endpoints, from_block: u64) -> Option<Self> {
         let Chain::Ethereum(chain_id) = chain else { return None };
         let endpoints = endpoints.with_priority(Priority::Search);
         let scans = endpoints.iter().cloned().map(ApprovalScan::new).collect();
         Some(Self { chain_id, endpoints, from_block, scans })
     }
 
-    pub(crate) const fn chain(&self) -> Chain {
+    /// Returns the chain that is searched.
+    pub const fn chain(&self) -> Chain {
         Chain::Ethereum(self.chain_id)
     }
 
     /// Sets the wallets that are searched, each from its saved position if it has one.
-    pub(crate) fn restore(&mut self, wallets: &[Wallet], mut saved: SavedScans) {
+    pub fn restore(&mut self, wallets: &[Wallet], mut saved: SavedScans) {
         let own = wallets.iter().filter(|it| Chain::parse(&it.chain).ok() == Some(self.chain()));
         let owners: BTreeSet<Address> = own.filter_map(|it| owner_of(it).ok()).collect();
         for scan in &mut self.scans {
@@ -289,7 +291,8 @@ impl Allowances {
         }
     }
 
-    pub(crate) fn saved(&self) -> SavedScans {
+    /// Returns the state that [`Self::restore`] continues from.
+    pub fn saved(&self) -> SavedScans {
         let mut saved = SavedScans::new();
         for scan in &self.scans {
             for (owner, state) in &scan.owners {
@@ -300,7 +303,7 @@ impl Allowances {
     }
 
     /// Returns whether a wallet's address has code, which an EIP-7702 delegation gives it.
-    pub(crate) async fn has_code(&self, wallet: &Wallet) -> Result<bool, ChainError> {
+    pub async fn has_code(&self, wallet: &Wallet) -> Result<bool, ChainError> {
         let params = &json!([owner_of(wallet)?, "latest"]);
         let ask = |it: Endpoint| async move {
             Ok(!it.call::<Bytes>("eth_getCode", params.clone()).await?.is_empty())
@@ -310,7 +313,7 @@ impl Allowances {
 
     /// Continues each endpoint's search up to the block that `last` gives for its name. Returns
     /// whether each one has arrived there.
-    pub(crate) async fn search(
+    pub async fn search(
         &mut self,
         policy: &Document,
         last: &(dyn Fn(&str) -> u64 + Sync),
@@ -333,12 +336,12 @@ impl Allowances {
     }
 
     /// Returns whether a quorum of endpoints has searched a wallet's events up to a block.
-    pub(crate) fn is_searched(&self, wallet: &Wallet, block: u64) -> bool {
+    pub fn is_searched(&self, wallet: &Wallet, block: u64) -> bool {
         self.scans_of(wallet).filter(|it| it.next > block).count() >= self.endpoints.quorum()
     }
 
     /// Returns whether a known token has reported an approval of a wallet after a block.
-    pub(crate) fn has_changed(&self, wallet: &Wallet, block: u64) -> bool {
+    pub fn has_changed(&self, wallet: &Wallet, block: u64) -> bool {
         self.scans_of(wallet).any(|it| it.changed_at > block)
     }
 
@@ -367,7 +370,7 @@ impl Allowances {
     }
 
     /// Reads the allowances that the search has found from their contracts.
-    pub(crate) async fn read(
+    pub async fn read(
         &self,
         wallet: &Wallet,
         policy: &Document,
@@ -414,7 +417,7 @@ impl Allowances {
     }
 
     /// Builds the transaction that revokes an allowance, within the wallet's `max_fee`.
-    pub(crate) async fn draft_revocation<'a>(
+    pub async fn draft_revocation<'a>(
         &self,
         policy: &Document,
         allowance: &'a Allowance,
@@ -442,7 +445,7 @@ impl Allowances {
     }
 
     /// Broadcasts a signed revocation and returns its transaction hash.
-    pub(crate) async fn broadcast(&self, signed: &[u8]) -> Result<String, RpcError> {
+    pub async fn broadcast(&self, signed: &[u8]) -> Result<String, RpcError> {
         self.endpoints.any(|it| super::broadcast(it, signed.to_vec())).await?;
         Ok(transaction_hash(self.chain(), signed).unwrap_or_default())
     }

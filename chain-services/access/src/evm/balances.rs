@@ -7,12 +7,12 @@ mod batch;
 #[cfg(test)]
 mod tests;
 
-use parking_lot::Mutex;
 use std::{ops::RangeInclusive, time::Duration};
 
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use alloy_sol_types::SolCall as _;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
 use quorate_policy::{
     amount::Amount,
     chain::{Address as ChainAddress, Asset},
@@ -26,14 +26,14 @@ use super::{
     fields,
     transaction::{balanceOfCall, to_amount},
 };
-use crate::chains::{
+use crate::{
     balances::{BlockRef, Reading},
     holdings::CONCURRENCY,
     rpc::{Endpoint, ErrorClass, RpcError},
 };
 
 /// The most balances in one call. Their code and output fit the limits of EIP-3860 and EIP-170.
-pub(crate) const MAX_BALANCES: usize = 500;
+pub const MAX_BALANCES: usize = 500;
 /// The time after which an endpoint that refused a batch is asked for full ones again.
 const LIMIT_LIFETIME: Duration = Duration::from_secs(600);
 const BATCH_REPEATS: usize = 2;

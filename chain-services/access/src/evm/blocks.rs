@@ -6,7 +6,6 @@ mod receipts;
 mod tests;
 mod unreadable;
 
-use parking_lot::Mutex;
 use std::{collections::BTreeSet, time::Duration};
 
 use alloy_consensus::TxEnvelope;
@@ -16,6 +15,7 @@ use bitcoin::secp256k1::{
     Message, Secp256k1,
     ecdsa::{RecoverableSignature, RecoveryId},
 };
+use parking_lot::Mutex;
 use quorate_policy::{
     amount::Amount,
     chain::{Address as ChainAddress, Asset, Chain},
@@ -34,7 +34,7 @@ use super::{
     logs::{TokenTransfer, account},
     transaction::to_amount,
 };
-use crate::chains::{
+use crate::{
     changes::{Cause, ChangeLog, InnerTransfer},
     directory::Directory,
     mentions::{AddressCodec, FilterCache, MentionScanner, MentionSet, is_token_transfer},
@@ -226,7 +226,7 @@ fn own_transaction(
 }
 
 /// The blocks of an EVM chain at one endpoint.
-pub(crate) struct EvmBlocks {
+pub struct EvmBlocks {
     endpoint: Endpoint,
     receipts: ReceiptReader,
     filter: FilterCache,
@@ -238,7 +238,8 @@ pub(crate) struct EvmBlocks {
 }
 
 impl EvmBlocks {
-    pub(crate) fn new(endpoint: Endpoint, settings: &ChainSettings) -> Self {
+    /// Prepares to read an endpoint. Nothing is called yet.
+    pub fn new(endpoint: Endpoint, settings: &ChainSettings) -> Self {
         let fits = |polls: &u32| settings.poll_interval.saturating_mul(*polls) <= FINALITY_INTERVAL;
         Self {
             receipts: ReceiptReader::new(endpoint.clone(), settings.block_receipts),
@@ -251,11 +252,12 @@ impl EvmBlocks {
     }
 
     /// Reads only the header, which nodes keep for longer than the receipts.
-    pub(crate) async fn hash(&self, height: u64) -> Result<String, RpcError> {
+    pub async fn hash(&self, height: u64) -> Result<String, RpcError> {
         Ok(header(&self.endpoint, height.into()).await?.hash.to_string())
     }
 
-    pub(crate) async fn head(&self) -> Result<Head, RpcError> {
+    /// Reads the newest block, and at intervals the final one.
+    pub async fn head(&self) -> Result<Head, RpcError> {
         let (finalized, finality) = if self.confirmations.is_none() {
             let (height, hash) = self.finalized().await;
             (height, FinalityBasis::Hash(hash.to_string()))
@@ -283,11 +285,8 @@ impl EvmBlocks {
         block
     }
 
-    pub(crate) async fn block(
-        &self,
-        height: u64,
-        directory: &Directory,
-    ) -> Result<Block, RpcError> {
+    /// Reads the movements and changes of a block.
+    pub async fn block(&self, height: u64, directory: &Directory) -> Result<Block, RpcError> {
         let params = json!([BlockNumberOrTag::Number(height), true]);
         let block: Option<FullBlock> = self.endpoint.call("eth_getBlockByNumber", params).await?;
         let block = block.filter(|block| block.number == U64::from(height));

@@ -16,7 +16,7 @@ use super::{
     logs::account,
     transaction::Call,
 };
-use crate::chains::{
+use crate::{
     balances::BlockRef,
     capabilities::{
         EndpointCheck, OLD_STATE, RECENT_DEPTH, RECENT_STATE, RECENT_STATE_AGE,

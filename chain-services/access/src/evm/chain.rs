@@ -14,7 +14,7 @@ use super::{
     receipt_fee::FeeFields,
     transaction::{Call, UnsignedTransaction, balanceOfCall},
 };
-use crate::chains::rpc::{Endpoint, Endpoints, ErrorClass, RpcError, too_few};
+use crate::rpc::{Endpoint, Endpoints, ErrorClass, RpcError, too_few};
 
 // These types hold only the fields that all EVM chains share. Alloy's refuse the transaction types
 // of rollups, and their equality would depend on fields in which honest nodes differ.

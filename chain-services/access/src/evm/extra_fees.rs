@@ -7,7 +7,7 @@ use alloy_sol_types::{SolCall as _, sol};
 use quorate_policy::chain::Chain;
 
 use super::chain::read_number;
-use crate::chains::rpc::{Endpoints, RpcError};
+use crate::rpc::{Endpoints, RpcError};
 
 /// The gas for which an operator fee's rate is stated.
 pub(super) const RATE_GAS: u64 = 1_000_000;

@@ -7,7 +7,7 @@ use quorate_policy::{
 };
 
 use super::{chain::ChainReader, transaction::to_amount};
-use crate::chains::{
+use crate::{
     holdings::{CONCURRENCY, Comparison, Snapshot},
     rpc::{Endpoints, RpcError},
 };

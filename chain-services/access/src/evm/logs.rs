@@ -10,7 +10,7 @@ use quorate_proto::books::SignedAmount;
 use serde::Deserialize;
 
 use super::transaction::{Transfer, to_amount};
-use crate::chains::directory::Directory;
+use crate::directory::Directory;
 
 sol! {
     event TransferSingle(address indexed operator, address indexed from, address indexed to, uint256 id, uint256 value);

@@ -5,7 +5,7 @@ use alloy_rpc_types_eth::{BlockNumberOrTag, TransactionRequest};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::chains::rpc::{Endpoint, RpcError};
+use crate::rpc::{Endpoint, RpcError};
 
 /// A sequence of calls to one endpoint. Its requests are numbered from zero.
 pub(super) struct EthClient<'a> {
@@ -105,7 +105,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::chains::scripted_chain;
+    use crate::scripted_chain;
 
     async fn endpoint(script: fn(&str, &Value) -> Value) -> Endpoint {
         let sender = ChainAddress::Ethereum([1; 20]);

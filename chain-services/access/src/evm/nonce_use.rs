@@ -3,17 +3,19 @@
 use alloy_primitives::{Address, B256, Bytes, U256};
 
 use super::{chain::ChainReader, transaction::Call};
-use crate::chains::rpc::{Endpoints, RpcError};
+use crate::rpc::{Endpoints, RpcError};
 
 /// The mined transaction that used a nonce.
-pub(crate) enum NonceUse {
+pub enum NonceUse {
+    /// The transaction with this hash made the call.
     SameCall(B256),
+    /// It made another one.
     OtherCall(B256),
 }
 
 /// Returns `None` if the nonce is not mined, or the endpoints do not show what it was used for.
 /// Unless `candidate` is the transaction's hash, this needs the state of past blocks.
-pub(crate) async fn find(
+pub async fn find(
     endpoints: Endpoints,
     (address, nonce): (Address, u64),
     (to, value, input): (Address, U256, Bytes),

@@ -12,10 +12,8 @@ use super::{
     transaction::{Sender, UnsignedTransaction},
 };
 use crate::{
-    chains::{
-        driver::{AttemptRecord, AttemptState, Job, Workload},
-        rpc::{ErrorClass, RpcError},
-    },
+    driver::{AttemptRecord, AttemptState, Job, Workload},
+    rpc::{ErrorClass, RpcError},
     time::MonotonicTime,
 };
 

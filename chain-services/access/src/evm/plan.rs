@@ -23,11 +23,9 @@ use super::{
     transaction::{Sender, UnsignedTransaction},
 };
 use crate::{
-    chains::{
-        driver::{Account, Blocked, Digest, Draft, Job, Plan, Problem, Progress, Workload},
-        rpc::RpcError,
-        settings::ChainSettings,
-    },
+    driver::{Account, Blocked, Digest, Draft, Job, Plan, Problem, Progress, Workload},
+    rpc::RpcError,
+    settings::ChainSettings,
     time::{MonotonicTime, to_ms},
 };
 

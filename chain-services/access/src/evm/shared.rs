@@ -3,7 +3,6 @@
 //! A block is final only if a quorum gives its hash for a final height. The earlier check for reorgs
 //! only lets a removed transaction be sent again sooner.
 
-use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -15,6 +14,7 @@ use std::{
 
 use alloy_primitives::B256;
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use quorate_policy::chain::Chain;
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ use super::{
     extra_fees::ExtraFees,
     fees::Market,
 };
-use crate::chains::{
+use crate::{
     driver::Account,
     rpc::{Priority, RpcError},
     tracker::{ChainTracker, PolledValue},

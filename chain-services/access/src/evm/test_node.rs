@@ -11,7 +11,7 @@ use quorate_policy::chain::Chain;
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 
-use crate::chains::{
+use crate::{
     rpc::{Endpoint, Endpoints, scripted},
     settings::{ChainSettings, RpcSettings},
 };

@@ -13,7 +13,7 @@ use super::{
     track::{Effect, effect_of},
     transaction::{Call, UnsignedTransaction},
 };
-use crate::{chains::driver::Problem, fixtures::payment};
+use crate::{driver::Problem, fixtures::payment};
 
 const SENDER: Address = Address::repeat_byte(0x11);
 const TOKEN: Address = Address::repeat_byte(0x70);

@@ -5,7 +5,6 @@ mod calls;
 #[cfg(test)]
 mod tests;
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{HashMap, HashSet},
     time::Duration,
@@ -13,6 +12,7 @@ use std::{
 
 use alloy_primitives::{Address, B256, U64, U256, address};
 use alloy_sol_types::SolEvent as _;
+use parking_lot::{Mutex, MutexGuard};
 use quorate_policy::{amount::Amount, chain::Address as ChainAddress};
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
@@ -22,7 +22,7 @@ use super::{
     logs::{Log, TokenTransfer, account},
     transaction::{Transfer, to_amount},
 };
-use crate::chains::{
+use crate::{
     changes::InnerTransfer,
     directory::Directory,
     rpc::{Endpoint, ErrorClass, RpcError},

@@ -21,7 +21,7 @@ use super::{
     shared::{BlockOutcome, SharedChain, TrackedBlock},
     transaction::{Call, Sender, Transfer, UnsignedTransaction, to_amount},
 };
-use crate::chains::{
+use crate::{
     driver::{Blocked, Digest, Inclusion, Job, Problem, Progress, Workload},
     rpc::{ErrorClass, RpcError},
 };

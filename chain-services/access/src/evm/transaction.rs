@@ -13,7 +13,7 @@ use quorate_policy::{
 };
 
 use super::fees::Fees;
-use crate::chains::driver::{Digest, Job};
+use crate::driver::{Digest, Job};
 
 /// The type byte of an EIP-1559 transaction.
 const DYNAMIC_FEE_TYPE: u8 = 2;

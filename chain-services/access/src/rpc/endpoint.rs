@@ -1,9 +1,9 @@
 //! One RPC endpoint: its calls, identity check and back-off.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use quorate_http::CallError;
 use quorate_policy::chain::Chain;
 use serde::de::DeserializeOwned;
@@ -20,10 +20,8 @@ use super::{
     transport::Transport,
 };
 use crate::{
-    chains::{
-        families,
-        settings::{Credentials, EndpointSettings, RpcSettings},
-    },
+    families,
+    settings::{Credentials, EndpointSettings, RpcSettings},
     text::printable,
 };
 
@@ -37,11 +35,11 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 /// The number of times that a call is repeated after a short rate limit.
 const RETRIES: usize = 2;
 /// The interval of identity checks. Every outage also causes one.
-pub(crate) const IDENTITY_INTERVAL: Duration = Duration::from_secs(60);
+pub const IDENTITY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// An RPC endpoint from the configuration. Its clones share one gate.
 #[derive(Clone)]
-pub(crate) struct Endpoint {
+pub struct Endpoint {
     shared: Arc<Shared>,
     priority: Priority,
     queueing: Arc<QueueRecord>,
@@ -75,12 +73,17 @@ struct Health {
 
 /// An endpoint's counters, for metrics.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct EndpointStats {
-    pub(crate) is_up: bool,
-    pub(crate) calls: u64,
-    pub(crate) failures: u64,
-    pub(crate) calls_per_second: u32,
-    pub(crate) queued: usize,
+pub struct EndpointStats {
+    /// Whether no call has failed since the last success.
+    pub is_up: bool,
+    /// All calls so far.
+    pub calls: u64,
+    /// The failures that paused it.
+    pub failures: u64,
+    /// The calls a second that it may get now.
+    pub calls_per_second: u32,
+    /// The calls that wait for it.
+    pub queued: usize,
 }
 
 impl std::fmt::Debug for Endpoint {
@@ -111,7 +114,8 @@ impl Endpoint {
         Self { shared: Arc::new(shared), priority: Priority::Tracking, queueing: Arc::default() }
     }
 
-    pub(crate) fn with_priority(&self, priority: Priority) -> Self {
+    /// Returns the same endpoint, for calls of another priority.
+    pub fn with_priority(&self, priority: Priority) -> Self {
         Self { priority, ..self.clone() }
     }
 
@@ -128,23 +132,24 @@ impl Endpoint {
         &self.queueing
     }
 
-    pub(crate) fn name(&self) -> &str {
+    /// Returns its name in the configuration, which is safe to log.
+    pub fn name(&self) -> &str {
         &self.shared.name
     }
 
     /// Returns the error for an answer that cannot be right.
-    pub(crate) fn invalid(&self, cause: impl std::fmt::Display) -> RpcError {
+    pub fn invalid(&self, cause: impl std::fmt::Display) -> RpcError {
         RpcError::Invalid(format!("{}: {cause}", self.name()))
     }
 
     /// Classifies an error that the node sent as part of a result.
-    pub(crate) fn rejection(&self, code: i64, message: &str) -> RpcError {
+    pub fn rejection(&self, code: i64, message: &str) -> RpcError {
         let class = self.shared.errors.classify(code, message).unwrap_or(ErrorClass::Unavailable);
         RpcError::Rejected { class, code, message: self.sanitize(message), data: None }
     }
 
     /// Makes a JSON-RPC call.
-    pub(crate) async fn call<T: DeserializeOwned>(
+    pub async fn call<T: DeserializeOwned>(
         &self,
         method: &str,
         params: Value,
@@ -163,11 +168,7 @@ impl Endpoint {
     }
 
     /// Posts JSON to a path below the endpoint's URL.
-    pub(crate) async fn post<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        body: &Value,
-    ) -> Result<T, RpcError> {
+    pub async fn post<T: DeserializeOwned>(&self, path: &str, body: &Value) -> Result<T, RpcError> {
         self.parse(&self.request(Some(path), body.to_string(), self.shared.timeout).await?)
     }
 
@@ -306,7 +307,7 @@ impl Endpoint {
     }
 
     /// Checks that the endpoint serves the configured chain, unless that was done recently.
-    pub(crate) async fn check_identity(&self) -> Result<(), RpcError> {
+    pub async fn check_identity(&self) -> Result<(), RpcError> {
         let Shared { identifying, identify, chain, gate, .. } = &*self.shared;
         let _one_at_a_time = match identifying.try_lock() {
             Ok(guard) => guard,
@@ -395,7 +396,8 @@ impl Endpoint {
         (self.is_paused(), self.shared.gate.queued(), self.health().latency)
     }
 
-    pub(crate) fn stats(&self) -> EndpointStats {
+    /// Returns its counters.
+    pub fn stats(&self) -> EndpointStats {
         let health = self.health();
         EndpointStats {
             is_up: health.failures == 0,

@@ -2,27 +2,39 @@
 
 /// A failed call. Its text holds no URL or credential.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RpcError {
+pub enum RpcError {
     /// The endpoint is down, slow or on another chain, or too few have answered.
     #[error("{0}")]
     Unavailable(String),
+    /// The endpoint limits the calls.
     #[error("{0}")]
     RateLimited(String),
     /// The request or the response exceeds a size limit.
     #[error("{0}")]
     TooLarge(String),
+    /// The answer cannot be right.
     #[error("invalid RPC response: {0}")]
     Invalid(String),
     /// An error that the node returned.
     #[error("RPC error {code}: {message}")]
-    Rejected { class: ErrorClass, code: i64, message: String, data: Option<serde_json::Value> },
+    Rejected {
+        /// The cause, from the family's table of errors.
+        class: ErrorClass,
+        /// The node's code; zero on Tron.
+        code: i64,
+        /// The node's message, safe to log.
+        message: String,
+        /// Further data, such as a contract's reason.
+        data: Option<serde_json::Value>,
+    },
+    /// No answer has a quorum.
     #[error("{0}")]
     Disagreement(String),
 }
 
 /// The cause of a failed call. No class proves that a transaction will never be mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ErrorClass {
+pub enum ErrorClass {
     /// The same query will work later; a smaller one does not help.
     RateLimited,
     /// A smaller query may work.
@@ -43,9 +55,11 @@ pub(crate) enum ErrorClass {
     BelowBaseFee,
     /// The fee is too low to replace a pending transaction.
     ReplacementUnderpriced,
+    /// The gas limit is below the transaction's minimum.
     GasTooLow,
     /// The pool takes no more transactions, or none from this sender until earlier ones are mined.
     PoolLimit,
+    /// The sender cannot pay the amount and the fee.
     InsufficientFunds,
     /// Execution failed.
     Reverted,
@@ -73,7 +87,8 @@ impl ErrorClass {
 }
 
 impl RpcError {
-    pub(crate) const fn class(&self) -> ErrorClass {
+    /// Returns its cause.
+    pub const fn class(&self) -> ErrorClass {
         match self {
             Self::RateLimited(_) => ErrorClass::RateLimited,
             Self::TooLarge(_) => ErrorClass::TooLarge,
@@ -87,7 +102,7 @@ impl RpcError {
 
 /// Returns the error of a call with too few answers. It is a rejection only if `needed` endpoints
 /// rejected the call, and has a rejection's class only if that many gave the same one.
-pub(crate) fn too_few(answers: usize, needed: usize, errors: Vec<RpcError>) -> RpcError {
+pub fn too_few(answers: usize, needed: usize, errors: Vec<RpcError>) -> RpcError {
     let causes = Vec::from_iter(errors.iter().map(ToString::to_string)).join("; ");
     let summary = format!("{answers} of {needed} required endpoints answered: {causes}");
     let classes = Vec::from_iter(errors.iter().map(RpcError::class));

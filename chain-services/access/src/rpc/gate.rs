@@ -4,7 +4,6 @@
 //! Nothing is handed to a waiting call: it takes its connection and turn itself, in one step. So a
 //! call that is cancelled in the queue uses neither.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     sync::{
@@ -14,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::Notify, time::Instant};
 
 use super::{ErrorClass, RpcError, budget::CallBudget};
@@ -27,8 +27,10 @@ const MAX_AWAITED_PAUSE: Duration = Duration::from_secs(2);
 
 /// The order in which calls are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Priority {
+pub enum Priority {
+    /// Broadcasts and identity checks.
     Broadcast,
+    /// The reads that start and track transfers.
     Tracking,
     /// Block downloads and sweeps. They keep a tenth of the calls that searches leave.
     Blocks,

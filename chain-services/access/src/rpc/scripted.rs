@@ -1,5 +1,6 @@
 //! Endpoints that answer from memory, so that tests and fuzz targets can use a paused clock.
 #![expect(clippy::expect_used, clippy::indexing_slicing, reason = "a panic is a failed test")]
+#![expect(missing_docs, clippy::missing_panics_doc, reason = "test support")]
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,7 +10,7 @@ use quorate_policy::chain::Chain;
 use serde_json::Value;
 
 use super::{Endpoint, Endpoints, IdentityCheck, reply::Reply, transport::Transport};
-use crate::chains::settings::{ChainSettings, RpcSettings};
+use crate::settings::{ChainSettings, RpcSettings};
 
 /// The time that each call takes.
 const LATENCY: Duration = Duration::from_millis(10);
@@ -39,12 +40,12 @@ impl Transport for ScriptedTransport {
     }
 }
 
-pub(crate) fn reply(status: u16, body: impl Into<Vec<u8>>) -> Reply {
+pub fn reply(status: u16, body: impl Into<Vec<u8>>) -> Reply {
     Reply { status, retry_after: None, body: body.into() }
 }
 
 /// Returns a chain with one endpoint for each `calls_per_second`. All pass the identity check.
-pub(crate) fn chain(
+pub fn chain(
     id: &str,
     rates: &[u32],
     script: impl Fn(usize, &str, &Value) -> Reply + Send + Sync + 'static,

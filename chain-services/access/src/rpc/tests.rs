@@ -9,7 +9,7 @@ use quorate_policy::chain::Address;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::chains::scripted_chain;
+use crate::scripted_chain;
 
 /// Returns endpoints `rpc-1` to `rpc-4`, of which the last is on another chain.
 fn endpoints(quorum: usize) -> Endpoints {

@@ -9,7 +9,7 @@ use quorate_http::{
 };
 
 use super::reply::{MAX_BODY, Reply};
-use crate::chains::settings::{Credentials, EndpointSettings};
+use crate::settings::{Credentials, EndpointSettings};
 
 const MAX_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 

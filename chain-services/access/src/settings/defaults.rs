@@ -2,7 +2,7 @@
 
 use quorate_policy::chain::{Chain, Network};
 
-use crate::chains::families;
+use crate::families;
 
 /// The highest `calls_per_second`, which is as good as no limit.
 pub(super) const MAX_CALLS_PER_SECOND: u32 = 10_000;

@@ -1,11 +1,11 @@
 //! The table `[endpoint.NAME]`. Its URL and header are secrets, so logs show only the name.
 
-use parking_lot::Mutex;
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
 
+use parking_lot::Mutex;
 use quorate_host::{
     secrets::{read_basic_auth, read_secret_line},
     settings::Reader,
@@ -23,19 +23,20 @@ use super::defaults::{ChainDefaults, MAX_CALLS_PER_SECOND};
 const MIN_KEY_LENGTH: usize = 12;
 
 /// The address and credentials of an RPC endpoint.
-pub(crate) struct EndpointSettings {
+pub struct EndpointSettings {
     pub(crate) name: String,
     pub(crate) target: Target,
-    pub(crate) credentials: Arc<Credentials>,
+    /// Its secrets.
+    pub credentials: Arc<Credentials>,
     /// `None` for the chain's default.
-    pub(crate) calls_per_second: Option<u32>,
+    pub calls_per_second: Option<u32>,
 }
 
 /// The name and the secret value of an HTTP header.
 type SecretHeader = (String, Zeroizing<String>);
 
 /// The secrets of an endpoint.
-pub(crate) struct Credentials {
+pub struct Credentials {
     url: Zeroizing<String>,
     header: Mutex<Option<Arc<SecretHeader>>>,
     basic_auth_file: Option<PathBuf>,
@@ -64,7 +65,7 @@ impl EndpointSettings {
     }
 
     /// Returns the most calls a second.
-    pub(crate) fn call_ceiling(&self, chain: Chain) -> u32 {
+    pub fn call_ceiling(&self, chain: Chain) -> u32 {
         let defaults = ChainDefaults::of(chain);
         let is_local = self.credentials.url.starts_with("http://");
         let default =
@@ -122,7 +123,7 @@ impl Credentials {
     }
 
     /// Removes everything that looks like one of these secrets from a text.
-    pub(crate) fn redact(&self, text: &str) -> String {
+    pub fn redact(&self, text: &str) -> String {
         let header = self.header();
         let secrets = [&self.url].into_iter().chain(header.as_deref().map(|(_, value)| value));
         let parts = secrets.flat_map(|secret| secret.split(['/', '.', ':', '?', '&', '=', ' ']));

@@ -1,10 +1,10 @@
 //! Reads finalized balances from one endpoint. Tokens count only in the associated token account,
 //! because transfers spend no other.
 
-use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use parking_lot::Mutex;
 use quorate_policy::{
     chain::{Address, Asset, token_address},
     solana::{TokenProgram, associated_token_account},
@@ -13,7 +13,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::json;
 
 use super::node::{self, AtSlot, FINALIZED, MAX_ACCOUNTS, check_count};
-use crate::chains::{
+use crate::{
     balances::Reading,
     rpc::{Endpoint, RpcError},
 };

@@ -17,7 +17,7 @@ use serde_json::{Value, json, value::RawValue};
 
 use self::changes::WatchedTransaction;
 use super::node::{ANY_VERSION, CONFIRMED, FINALIZED, TOKEN_PROGRAMS};
-use crate::chains::{
+use crate::{
     changes::ChangeLog,
     directory::Directory,
     movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
@@ -235,21 +235,23 @@ fn with_fingerprints(
 }
 
 /// The blocks of a Solana cluster at one endpoint. A block's height is its slot.
-pub(crate) struct SolanaBlocks(Endpoint);
+pub struct SolanaBlocks(Endpoint);
 
 impl SolanaBlocks {
-    pub(crate) const fn new(endpoint: Endpoint) -> Self {
+    /// Prepares to read an endpoint. Nothing is called yet.
+    pub const fn new(endpoint: Endpoint) -> Self {
         Self(endpoint)
     }
 
-    pub(crate) async fn head(&self) -> Result<Head, RpcError> {
+    /// Reads the newest confirmed slot and the finalized one.
+    pub async fn head(&self) -> Result<Head, RpcError> {
         let final_height = self.0.call("getSlot", json!([{"commitment": FINALIZED}])).await?;
         let height = self.0.call("getSlot", json!([{"commitment": CONFIRMED}])).await?;
         Ok(Head { height, hash: None, final_height, finality: FinalityBasis::Height })
     }
 
     /// Returns the first slots from `first` on that have a block, however many were skipped.
-    pub(crate) async fn slots(&self, first: u64, last: u64) -> Result<Vec<u64>, RpcError> {
+    pub async fn slots(&self, first: u64, last: u64) -> Result<Vec<u64>, RpcError> {
         let count = last.saturating_sub(first).saturating_add(1).min(MAX_SLOTS);
         let params = json!([first, count, {"commitment": CONFIRMED}]);
         let slots: Vec<u64> = self.0.call("getBlocksWithLimit", params).await?;
@@ -259,7 +261,8 @@ impl SolanaBlocks {
         if is_valid { Ok(slots) } else { Err(self.0.invalid("malformed list of blocks")) }
     }
 
-    pub(crate) async fn block(&self, slot: u64, directory: &Directory) -> Result<Block, RpcError> {
+    /// Reads the movements and changes of a slot's block.
+    pub async fn block(&self, slot: u64, directory: &Directory) -> Result<Block, RpcError> {
         let config = json!({
             "commitment": CONFIRMED,
             "encoding": "json",

@@ -6,7 +6,7 @@ use quorate_policy::{
 };
 
 use super::{SolanaBalances, SolanaBlocks, history::MarkerHistory, node::Node, progress::statuses};
-use crate::chains::{
+use crate::{
     capabilities::{
         EndpointCheck,
         Service::{Relayer, Watcher},

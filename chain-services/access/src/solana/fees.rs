@@ -3,7 +3,7 @@
 use quorate_policy::solana::LAMPORTS_PER_SIGNATURE;
 
 use super::message::{fee, max_unit_price};
-use crate::chains::{driver::Problem, obstacle::Obstacle};
+use crate::{driver::Problem, obstacle::Obstacle};
 
 /// The lowest price that Helius recommends (helius-labs/atlas-priority-fee-estimator,
 /// `src/rpc_server.rs`).

@@ -6,7 +6,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
 use super::node::{ANY_VERSION, FINALIZED};
-use crate::chains::{
+use crate::{
     driver::{AttemptRecord, Job},
     rpc::{Endpoint, RpcError},
 };

@@ -11,7 +11,7 @@ use super::{
     balances::{BalanceQuery, read_amounts},
     node::{CONFIRMED, MAX_ACCOUNTS, Node},
 };
-use crate::chains::{
+use crate::{
     holdings::{Comparison, Snapshot},
     rpc::{Endpoint, Endpoints, RpcError},
 };

@@ -9,7 +9,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
 use super::fees::MarketPrice;
-use crate::chains::rpc::{Endpoint, Endpoints, ErrorClass, RpcError, too_few};
+use crate::rpc::{Endpoint, Endpoints, ErrorClass, RpcError, too_few};
 
 pub(super) const CONFIRMED: &str = "confirmed";
 pub(super) const FINALIZED: &str = "finalized";

@@ -23,7 +23,7 @@ use super::{
     node::{Mint, Simulation},
     progress::next_number,
 };
-use crate::chains::{
+use crate::{
     driver::{Draft, Job, Plan, Problem, Progress, Workload},
     obstacle::{Obstacle, saturating_u64},
     rpc::RpcError,

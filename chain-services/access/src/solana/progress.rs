@@ -15,10 +15,8 @@ use super::{
     },
 };
 use crate::{
-    chains::{
-        driver::{AttemptRecord, Inclusion, Job, Problem, Progress},
-        rpc::{Endpoint, RpcError},
-    },
+    driver::{AttemptRecord, Inclusion, Job, Problem, Progress},
+    rpc::{Endpoint, RpcError},
     time::now_ms,
 };
 

@@ -10,7 +10,7 @@ use quorate_policy::{
 };
 
 use super::{MIN_BALANCE, SolanaDriver, message::AttemptTerms};
-use crate::chains::{
+use crate::{
     driver::{Draft, Plan, Workload},
     obstacle::saturating_u64,
     rpc::RpcError,

@@ -15,11 +15,9 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    chains::{
-        driver::{AttemptState, Draft, Inclusion, Problem},
-        scripted_chain::{DAY_MS, MINUTE_MS, abandoned, account, job, workload},
-    },
+    driver::{AttemptState, Draft, Inclusion, Problem},
     fixtures::directory,
+    scripted_chain::{DAY_MS, MINUTE_MS, abandoned, account, job, workload},
     time::now_ms,
 };
 

@@ -11,7 +11,7 @@ use super::{
     node::{self, SOLID, Simulation, post},
     transaction::{TronAddress, balance_call},
 };
-use crate::chains::{
+use crate::{
     balances::Reading,
     rpc::{Endpoint, RpcError},
 };

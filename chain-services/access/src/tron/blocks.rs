@@ -4,10 +4,10 @@
 //! because token transfers appear nowhere else. The JSON is that of java-tron's
 //! `services/http/Util.java` and `GetTransactionInfoByBlockNumServlet.java`.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 
 use alloy_primitives::B256;
+use parking_lot::{Mutex, MutexGuard};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset},
@@ -20,7 +20,7 @@ use super::{
     receipt::{Receipt, TokenTransfer},
     transaction::{TRANSFER_CONTRACT, TRIGGER_SMART_CONTRACT, TronAddress, id_of},
 };
-use crate::chains::{
+use crate::{
     changes::{ChangeLog, InnerTransfer},
     directory::Directory,
     driver::Digest,
@@ -130,19 +130,20 @@ struct HeadCache {
 }
 
 /// The blocks of a Tron network at one endpoint.
-pub(crate) struct TronBlocks {
+pub struct TronBlocks {
     endpoint: Endpoint,
     cache: Mutex<HeadCache>,
     filter: FilterCache,
 }
 
 impl TronBlocks {
-    pub(crate) fn new(endpoint: Endpoint) -> Self {
+    /// Prepares to read an endpoint. Nothing is called yet.
+    pub fn new(endpoint: Endpoint) -> Self {
         Self { endpoint, cache: Mutex::default(), filter: FilterCache::new(CODEC) }
     }
 
     /// Downloads the whole newest block, which saves [`Self::block`] a call.
-    pub(crate) async fn head(&self) -> Result<Head, RpcError> {
+    pub async fn head(&self) -> Result<Head, RpcError> {
         let HeadCache { height, mut final_height, mut final_id, finality_read_at, .. } =
             *self.cache();
         let recent = finality_read_at.filter(|at| at.abs_diff(height) < FINALITY_INTERVAL);
@@ -163,11 +164,8 @@ impl TronBlocks {
         })
     }
 
-    pub(crate) async fn block(
-        &self,
-        height: u64,
-        directory: &Directory,
-    ) -> Result<Block, RpcError> {
+    /// Reads the movements and changes of a block.
+    pub async fn block(&self, height: u64, directory: &Directory) -> Result<Block, RpcError> {
         let block = self.block_at(height).await?;
         let scanner = &self.filter.scanner(directory).await?;
         let contracts = directory.tokens.iter().copied().filter_map(TronAddress::of_token);
@@ -204,7 +202,7 @@ impl TronBlocks {
 
     /// Returns `None` for a block without internal transactions, since a node that does not save
     /// them gives the same receipts.
-    pub(crate) async fn inner_transfers(
+    pub async fn inner_transfers(
         &self,
         height: u64,
         hash: &str,

@@ -8,7 +8,7 @@ use super::{
     progress::receipt,
     transaction::TronAddress,
 };
-use crate::chains::{
+use crate::{
     capabilities::{
         EndpointCheck, RECENT_DEPTH,
         Service::{Relayer, Watcher},

@@ -6,7 +6,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::transaction::{TronAddress, balance_call};
-use crate::chains::rpc::{Endpoint, Endpoints, ErrorClass, RpcError};
+use crate::rpc::{Endpoint, Endpoints, ErrorClass, RpcError};
 
 /// The API of the latest block.
 pub(super) const LATEST: &str = "wallet";

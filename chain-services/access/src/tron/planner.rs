@@ -11,7 +11,7 @@ use super::{
     node::{Prices, Resources, Simulation},
     transaction::{Envelope, RoundTransaction, TronAddress, encode, id_of, transfer_call},
 };
-use crate::chains::{
+use crate::{
     driver::{Draft, Job, Plan, Problem, Progress, Workload},
     obstacle::{Obstacle, saturating_u64},
     rpc::RpcError,

@@ -11,11 +11,9 @@ use tokio::time::Instant;
 
 use super::{TronDriver, node::Block, progress, transaction::RoundTransaction};
 use crate::{
-    chains::{
-        agreement::agreed_progress,
-        driver::{AttemptRecord, AttemptState, Digest, Job, Progress},
-        rpc::{Endpoint, RpcError},
-    },
+    agreement::agreed_progress,
+    driver::{AttemptRecord, AttemptState, Digest, Job, Progress},
+    rpc::{Endpoint, RpcError},
     time::now_ms,
 };
 

@@ -9,10 +9,8 @@ use super::{
     transaction::{RoundTransaction, TronAddress},
 };
 use crate::{
-    chains::{
-        driver::{Inclusion, Job, Problem, Progress},
-        rpc::{Endpoint, RpcError},
-    },
+    driver::{Inclusion, Job, Problem, Progress},
+    rpc::{Endpoint, RpcError},
     time::now_ms,
 };
 

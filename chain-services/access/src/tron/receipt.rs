@@ -11,7 +11,7 @@ use quorate_policy::{
 use serde::Deserialize;
 
 use super::transaction::{Transfer, TronAddress};
-use crate::chains::{
+use crate::{
     driver::{Inclusion, Job, Problem},
     mentions::MentionScanner,
 };

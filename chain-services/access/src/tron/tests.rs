@@ -11,10 +11,8 @@ use super::{
     *,
 };
 use crate::{
-    chains::{
-        driver::{AttemptState, Draft, Inclusion},
-        scripted_chain::{MINUTE_MS, abandoned, account, job, workload},
-    },
+    driver::{AttemptState, Draft, Inclusion},
+    scripted_chain::{MINUTE_MS, abandoned, account, job, workload},
     time::now_ms,
 };
 

@@ -10,7 +10,7 @@ use quorate_policy::{
 };
 use sha2::{Digest as _, Sha256};
 
-use crate::chains::driver::{Digest, Job};
+use crate::driver::{Digest, Job};
 
 /// The first byte of every address.
 const PREFIX: u8 = 0x41;

@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
+use quorate_chain_access::{
+    capabilities::{OLD_STATE, RECENT_STATE, RECENT_STATE_AGE, TRACES},
+    evm::MAX_BALANCES,
+    families,
+    settings::ChainSettings,
+};
 use quorate_policy::document::{Document, children::children_of};
 
 use super::{Check, load::SECONDS_PER_DAY};
-use crate::{
-    chains::{
-        capabilities::{OLD_STATE, RECENT_STATE, RECENT_STATE_AGE, TRACES},
-        evm::MAX_BALANCES,
-        families,
-        settings::ChainSettings,
-    },
-    programs::watcher::settings::WatchSettings,
-};
+use crate::settings::WatchSettings;
 
 /// The blocks whose state an ordinary node keeps (go-ethereum, `TriesInMemory`).
 const RECENT_STATES: u32 = 128;
@@ -120,10 +118,10 @@ fn on_evm(rotation: Rotation, kept: Duration, has_traces: bool) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_chain_access::{capabilities::Capability, settings::RpcSettings};
     use quorate_policy::chain::Chain;
 
     use super::*;
-    use crate::chains::{capabilities::Capability, settings::RpcSettings};
 
     #[test]
     fn a_rotation_that_outlasts_the_endpoints_state_is_reported() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::chains::{families, rpc::IDENTITY_INTERVAL, settings::ChainSettings};
+use quorate_chain_access::{families, rpc::IDENTITY_INTERVAL, settings::ChainSettings};
 
 pub(super) const SECONDS_PER_DAY: u64 = 86_400;
 
@@ -43,10 +43,10 @@ fn per_day(parts: &[(u64, Duration)]) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use quorate_chain_access::settings::RpcSettings;
     use quorate_policy::chain::Chain;
 
     use super::*;
-    use crate::chains::settings::RpcSettings;
 
     #[test]
     fn the_reference_lists_the_defaults_and_their_load() {

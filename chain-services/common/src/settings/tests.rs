@@ -60,7 +60,8 @@ fn secret_files_must_be_private_and_stay_out_of_messages() {
 /// Joins the two example files, from which the manual's reference is generated.
 fn full_example() -> String {
     const CHAIN: &str = "[chain.mainnet]";
-    let (_, watcher) = include_str!("../../../watcher/watcher.full.toml").split_once(CHAIN).unwrap();
+    let (_, watcher) =
+        include_str!("../../../watcher/watcher.full.toml").split_once(CHAIN).unwrap();
     let (chain_keys, tables) = watcher.split_once("[watch]").unwrap();
     let relayer = include_str!("../../../relayer/relayer.full.toml");
     format!("{}[watch]{tables}", relayer.replace(CHAIN, &format!("{CHAIN}{chain_keys}")))

@@ -24,34 +24,39 @@ pub struct WatchSettings {
     pub audit: record::Settings,
     /// The initiator of revocations, and the file of its key.
     pub revoker: Option<(String, PathBuf)>,
-    pub(crate) freeze: bool,
+    /// Whether an unsigned outflow causes a freeze.
+    pub freeze: bool,
     /// The directory in which incidents are opened.
-    pub(crate) incidents: PathBuf,
+    pub incidents: PathBuf,
     /// The time for which the nodes' logs of an outflow are awaited.
-    pub(crate) patience: Duration,
+    pub patience: Duration,
     /// The number of deposit addresses that are watched beyond the last one with a deposit.
-    pub(crate) lookahead: u32,
-    pub(crate) ignored_wallets: BTreeSet<String>,
+    pub lookahead: u32,
+    /// The wallets that are not watched.
+    pub ignored_wallets: BTreeSet<String>,
     /// The wallets that may have another key than the one first seen.
-    pub(crate) rekeyed_wallets: BTreeSet<String>,
+    pub rekeyed_wallets: BTreeSet<String>,
     /// The accounts whose transactions may use a wallet's allowances.
-    pub(crate) expected_spenders: BTreeSet<Address>,
-    pub(crate) allowance_interval: Duration,
-    pub(crate) books: BookSettings,
+    pub expected_spenders: BTreeSet<Address>,
+    /// The time between searches for allowances.
+    pub allowance_interval: Duration,
+    /// The table `[books]`.
+    pub books: BookSettings,
 }
 
 /// The settings of the books.
 #[derive(Clone, Debug)]
-pub(crate) struct BookSettings {
+pub struct BookSettings {
     /// The rotation's calls to each endpoint. Zero switches all reconciliation off.
-    pub(crate) calls_per_day: u32,
+    pub calls_per_day: u32,
     /// `None` means on, but a journal from before the books needs a value.
-    pub(crate) rotation: Option<bool>,
+    pub rotation: Option<bool>,
     /// The interval of scans of Bitcoin's coins.
-    pub(crate) scan_interval: Duration,
-    pub(crate) rebasing: BTreeSet<Asset>,
+    pub scan_interval: Duration,
+    /// The tokens whose balances change without a transfer.
+    pub rebasing: BTreeSet<Asset>,
     /// The watcher's former public keys, whose pages it recovers.
-    pub(crate) earlier_keys: Vec<[u8; 32]>,
+    pub earlier_keys: Vec<[u8; 32]>,
 }
 
 impl BookSettings {
@@ -84,7 +89,7 @@ impl WatchSettings {
 
         let revoker = reader.has_table("revoke").then(|| {
             let key = reader.text("revoke", "key", None).map(|key| base.join(key));
-            crate::programs::settings::identifier(reader, "revoke", "initiator").zip(key)
+            super::identifier(reader, "revoke", "initiator").zip(key)
         });
 
         let freeze = reader.flag(TABLE, "freeze", false);

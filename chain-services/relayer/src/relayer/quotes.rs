@@ -4,6 +4,7 @@
 
 use std::{convert::Infallible, time::Duration};
 
+use quorate_chain_common::cluster::RETRY_PAUSE;
 use quorate_client::{Error, Fix, transfer::quotes::policy_wallet};
 use quorate_policy::{
     chain::Asset,
@@ -14,7 +15,6 @@ use quorate_proto::v1::{QuoteQuery, WantedQuotesQuery};
 use tokio::{sync::mpsc, time::sleep};
 
 use super::Relayer;
-use crate::programs::cluster::RETRY_PAUSE;
 
 /// The most quotes that workers are asked for at once.
 pub(super) const MAX_WANTED: usize = 256;

@@ -1,15 +1,15 @@
 //! Sends the latest report of each transfer, balance and quote, in batches and until it is
 //! delivered.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
+use parking_lot::{Mutex, MutexGuard};
+use quorate_chain_common::cluster::{Cluster, RETRY_PAUSE, is_too_early};
 use quorate_client::Error;
 use quorate_proto::v1::{self, Quote, RelayerReportAdditions};
 use tokio::sync::Notify;
 
 use super::worker::{take_received, take_unpaid};
-use crate::programs::cluster::{Cluster, RETRY_PAUSE, is_too_early};
 
 const LOG_TARGET: &str = "quorate_relayer::reports";
 

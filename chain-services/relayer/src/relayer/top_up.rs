@@ -5,6 +5,12 @@
 
 use std::sync::Arc;
 
+use quorate_chain_access::{
+    configured::Chains,
+    driver::{Digest, Problem},
+    time::now_ms,
+};
+use quorate_chain_common::cluster::Cluster;
 use quorate_client::{
     Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus,
     transfer::quotes::{Quote, default_fee_cap, policy_wallet, recent_quote},
@@ -15,15 +21,6 @@ use quorate_policy::{
     document::{Document, relayer::relayer_of},
     initiator::InitiatorKey,
     wallet_selector::WalletSelector,
-};
-
-use crate::{
-    chains::{
-        configured::Chains,
-        driver::{Digest, Problem},
-    },
-    programs::cluster::Cluster,
-    time::now_ms,
 };
 
 const LOG_TARGET: &str = "quorate_relayer::top_up";

@@ -50,14 +50,14 @@ pub(crate) use self::{
     report::{take_received, take_unpaid},
     transfer::record_of,
 };
-use crate::{
-    chains::{
-        configured::OpenAccount,
-        driver::{Blocked, Digest, Job, Progress},
-    },
-    programs::{journal::JournalError, relayer::Relayer},
+use quorate_chain_access::{
+    configured::OpenAccount,
+    driver::{Blocked, Digest, Job, Progress},
     time::now_ms,
 };
+use quorate_chain_common::database::JournalError;
+
+use crate::relayer::Relayer;
 
 const LOG_TARGET: &str = "quorate_relayer::worker";
 

@@ -3,10 +3,11 @@
 //! A call keeps its nonce until another transaction has taken it, so that all transactions of one
 //! call exclude each other. A transaction is first broadcast only while its caller waits.
 
-use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
+use quorate_chain_access::{evm::nonce_use::NonceUse, rpc::RpcError};
 use quorate_client::{Error, Fix, RequestId, State, admin::Wallet};
 use tokio::{
     sync::{Mutex as AsyncMutex, MutexGuard, watch},
@@ -21,7 +22,6 @@ use super::{
     transaction::{SignedTransaction, TransactionCall},
     upstream::Upstream,
 };
-use crate::chains::{evm::nonce_use::NonceUse, rpc::RpcError};
 
 const LOG_TARGET: &str = "quorate_relayer::rpc_endpoint::account";
 

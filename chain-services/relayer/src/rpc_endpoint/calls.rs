@@ -7,7 +7,6 @@
 //! A call is in the journal from before its request is submitted until after its hash is written to
 //! a caller's socket. A crash can therefore merge two equal payments, but not repeat one.
 
-use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -16,6 +15,7 @@ use std::{
 };
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::{
     sync::{Mutex as AsyncMutex, OwnedMutexGuard},

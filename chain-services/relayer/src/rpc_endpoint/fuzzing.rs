@@ -7,6 +7,7 @@ use alloy_consensus::{
 use alloy_primitives::{Address, Bytes, utils::eip191_message};
 use alloy_rpc_types_eth::TransactionRequest;
 use hyper::body::Buf as _;
+use quorate_chain_access::rpc::scripted;
 use quorate_client::admin::Wallet;
 use quorate_policy::{chain::Family, message::is_message};
 use serde_json::json;
@@ -17,7 +18,6 @@ use super::{
     transaction::TransactionCall,
     upstream::Upstream,
 };
-use crate::chains::rpc::scripted;
 
 const CHAIN_ID: u64 = 1;
 

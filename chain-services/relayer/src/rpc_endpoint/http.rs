@@ -8,6 +8,7 @@ use hyper::{
     header::{AUTHORIZATION, HOST, HeaderValue, ORIGIN},
     http::uri::Authority,
 };
+use quorate_chain_common::loopback::{self, JsonResponse, response_of};
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
@@ -16,7 +17,6 @@ use super::{
     methods::Methods,
     protocol::{self, CallError, INVALID_REQUEST, UNAUTHORIZED},
 };
-use crate::programs::loopback::{self, JsonResponse, response_of};
 
 /// The maximum size of a request body, in bytes.
 const MAX_BODY: usize = 1 << 20;

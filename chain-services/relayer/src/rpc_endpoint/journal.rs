@@ -7,11 +7,11 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
+use quorate_chain_common::database::{Database, JournalError, storage};
 use quorate_file_guard::disk::sync_folder_of;
 use rusqlite::{Row, params};
 
 use super::{signing::CallDigest, transaction::SignedTransaction};
-use crate::programs::journal::{Database, JournalError, storage};
 
 /// `is_refused` is unused; existing journals have that column.
 const SCHEMA: &str = "

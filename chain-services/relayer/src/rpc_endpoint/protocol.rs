@@ -3,12 +3,12 @@
 use std::fmt::Display;
 
 use futures_util::future::join_all;
+use quorate_chain_access::rpc::{RpcError, present};
 use quorate_client::{Ask, Error, Fix};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json, value::RawValue};
 
 use super::{body::ResponseBody, calls::CallHandle};
-use crate::chains::rpc::{RpcError, present};
 
 /// The maximum number of calls in a batch, which is also the most that ethers sends.
 const MAX_BATCH: usize = 100;

@@ -1,8 +1,8 @@
 //! Submits requests under derived idempotency keys, so that a repeated call joins the first.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{collections::BTreeMap, time::Duration};
 
+use parking_lot::{Mutex, MutexGuard};
 use quorate_client::{
     Client, Error, Fix, Order, Released, RequestId, State, Status,
     admin::Wallet,

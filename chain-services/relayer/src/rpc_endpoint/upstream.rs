@@ -1,6 +1,14 @@
 //! Calls to the chain's nodes.
 
 use alloy_primitives::{Address, U64, U128};
+use quorate_chain_access::{
+    evm::{
+        FACTORY,
+        nonce_use::{self, NonceUse},
+    },
+    rpc::{Endpoints, RpcError},
+    settings::RpcSettings,
+};
 use quorate_policy::chain::Chain;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -9,14 +17,6 @@ use tokio::sync::Semaphore;
 use super::{
     journal::Submission,
     transaction::{Effect, SignedTransaction, TransactionCall},
-};
-use crate::chains::{
-    evm::{
-        FACTORY,
-        nonce_use::{self, NonceUse},
-    },
-    rpc::{Endpoints, RpcError},
-    settings::RpcSettings,
 };
 
 /// The maximum number of concurrent reads.

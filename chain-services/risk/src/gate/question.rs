@@ -12,10 +12,7 @@ struct Question {
 }
 
 /// Returns the request that a question is about, if it is one of this cluster.
-pub(in crate::programs::risk) fn request_id(
-    body: &[u8],
-    cluster: &ClusterId,
-) -> Result<RequestId, String> {
+pub(crate) fn request_id(body: &[u8], cluster: &ClusterId) -> Result<RequestId, String> {
     let question: Question =
         serde_json::from_slice(body).map_err(|error| format!("malformed question: {error}"))?;
     if question.cluster != cluster.as_str() {

@@ -1,6 +1,5 @@
 //! Keeps a running gate's history and policy up to date, and remembers its answers.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
@@ -8,18 +7,17 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
+use quorate_chain_access::time::now_ms;
 use quorate_client::{Client, Error, Fix, RequestId, Status};
 use quorate_policy::wallet_selector::wallet_id;
 
 use crate::{
-    programs::risk::{
-        finding::join_reasons,
-        history::History,
-        payment::{Decoder, Payment, Undecodable, is_opaque},
-        requests::{MAX_REQUESTS, released_ms, scan},
-        settings::{HOUR_MS, RiskRules},
-    },
-    time::now_ms,
+    finding::join_reasons,
+    history::History,
+    payment::{Decoder, Payment, Undecodable, is_opaque},
+    requests::{MAX_REQUESTS, released_ms, scan},
+    settings::{HOUR_MS, RiskRules},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::risk::gate::tracker";

@@ -6,6 +6,12 @@ use std::{
 };
 
 use futures_util::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
+use quorate_chain_access::{
+    access::{ChainAccess, ChainError},
+    holdings::{CONCURRENCY, Holdings},
+    tokens::known_tokens,
+};
+use quorate_chain_common::initiator::{Initiator, RepeatableRequest};
 use quorate_client::{
     Ask, Client, DepositAddresses, Error, Fix, Released, RequestId, Retry, State, admin::Wallet,
 };
@@ -20,14 +26,6 @@ use super::{
         MAX_ACCOUNTS, ProofAccount, ProofCoin, ProofHolding, ReserveProof, ownership_message,
     },
     is_provable,
-};
-use crate::{
-    chains::{
-        access::{ChainAccess, ChainError},
-        holdings::{CONCURRENCY, Holdings},
-        tokens::known_tokens,
-    },
-    programs::initiator::{Initiator, RepeatableRequest},
 };
 
 #[derive(Debug)]

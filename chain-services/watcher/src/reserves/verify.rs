@@ -4,6 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ::bitcoin::OutPoint;
 use futures_util::future::BoxFuture;
+use quorate_chain_access::{
+    access::{ChainAccess, ChainError},
+    holdings::{Holdings, Snapshot, Utxo},
+};
 use quorate_policy::{
     address,
     amount::Amount,
@@ -15,10 +19,6 @@ use quorate_policy::{
 use super::{
     ProvableFamily,
     format::{ProofAccount, ProofCoin, RESERVES_STATEMENT, ReserveProof, ownership_message},
-};
-use crate::chains::{
-    access::{ChainAccess, ChainError},
-    holdings::{Holdings, Snapshot, Utxo},
 };
 
 /// The stated reserves on one chain.

@@ -8,6 +8,14 @@ use std::{
 };
 
 use prost::Message as _;
+use quorate_chain_access::{
+    access::ChainError,
+    configured::Chains,
+    evm::{Allowance, AllowanceList, Allowances},
+    text::printable,
+    time::now_ms,
+};
+use quorate_chain_common::{cluster::RETRY_PAUSE, initiator::Initiator};
 use quorate_client::{Error, admin::Wallet};
 use quorate_policy::report::allowance_report_hash;
 use quorate_proto::v1;
@@ -17,16 +25,7 @@ use super::{
     StepError, Task, Wait, Watcher, events,
     store::{approvals, followers, outbox},
 };
-use crate::{
-    chains::{
-        access::ChainError,
-        configured::Chains,
-        evm::{Allowance, AllowanceList, Allowances},
-    },
-    programs::{cluster::RETRY_PAUSE, initiator::Initiator},
-    text::printable,
-    time::now_ms,
-};
+use crate::revocation::Revoke as _;
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::allowances";
 

@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use quorate_chain_access::driver::Digest;
 use quorate_client::{Client, Error, Fix, admin::Wallet};
 use quorate_policy::document::{Document, change_bound::max_change_index_of};
-
-use crate::chains::driver::Digest;
 
 /// The highest bounds in the policy versions that have been read.
 #[derive(Default)]

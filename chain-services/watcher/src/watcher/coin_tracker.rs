@@ -9,6 +9,13 @@ mod tests;
 
 use std::{collections::HashMap, time::Duration};
 
+use quorate_chain_access::{
+    bitcoin::{BitcoinBlock, BitcoinBlocks, MAX_SCRIPTS, WatchedCoin},
+    directory::Directory,
+    movement::Block,
+    rpc::ErrorClass,
+};
+use quorate_chain_common::{cluster::RETRY_PAUSE, database::Database};
 use quorate_policy::chain::Chain;
 use tokio::time::sleep;
 
@@ -19,15 +26,6 @@ use super::{
         coin_scans::{self, ScanCoverage},
         coins,
     },
-};
-use crate::{
-    chains::{
-        bitcoin::{BitcoinBlock, BitcoinBlocks, MAX_SCRIPTS, WatchedCoin},
-        directory::Directory,
-        movement::Block,
-        rpc::ErrorClass,
-    },
-    programs::{cluster::RETRY_PAUSE, journal::Database},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::bitcoin::blocks";

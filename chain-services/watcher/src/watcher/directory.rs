@@ -1,7 +1,6 @@
 //! The addresses and tokens that are watched. Once learnt they stay in the journal, so a
 //! coordinator cannot hide a wallet by omitting it later.
 
-use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, HashSet},
     ops::RangeInclusive,
@@ -9,6 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
+use quorate_chain_access::{configured::Chains, directory::Directory, tokens::known_tokens};
+use quorate_chain_common::database::storage;
 use quorate_client::{PublicKey, admin::Wallet};
 use quorate_policy::{
     chain::{Address, Chain},
@@ -25,10 +27,6 @@ use super::{
         addresses::{self, DerivedAddress, StoredRange},
         screening,
     },
-};
-use crate::{
-    chains::{configured::Chains, directory::Directory, tokens::known_tokens},
-    programs::journal::storage,
 };
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::directory";

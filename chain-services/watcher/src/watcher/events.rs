@@ -1,6 +1,11 @@
 //! The watcher's events: entries of its audit log, which sinks deliver.
 
 use quorate_audit::{AuditEntry, Kind};
+use quorate_chain_access::{
+    directory::Directory,
+    driver::Digest,
+    movement::{Block, Movement, MovementKind},
+};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain, Family},
@@ -17,11 +22,6 @@ use super::{
         screening::Screening,
     },
     unreadable::WithheldAlerts,
-};
-use crate::chains::{
-    directory::Directory,
-    driver::Digest,
-    movement::{Block, Movement, MovementKind},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::events";

@@ -4,6 +4,20 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, future::join_all, stream};
+use quorate_chain_access::{
+    bitcoin::BitcoinBlocks,
+    configured::Chains,
+    directory::Directory,
+    movement::{Block, Head, number_repeats},
+    rpc::{Endpoint, Priority, RpcError},
+    settings::ChainSettings,
+    time::now_ms,
+};
+use quorate_chain_common::{
+    cluster::RETRY_PAUSE,
+    database::{Database, JournalError},
+    service::RunError,
+};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -19,22 +33,6 @@ use super::{
         ledger, outbox, skip,
     },
     unreadable::{BlockHandling, UnreadableBlocks},
-};
-use crate::{
-    chains::{
-        bitcoin::BitcoinBlocks,
-        configured::Chains,
-        directory::Directory,
-        movement::{Block, Head, number_repeats},
-        rpc::{Endpoint, Priority, RpcError},
-        settings::ChainSettings,
-    },
-    programs::{
-        cluster::RETRY_PAUSE,
-        journal::{Database, JournalError},
-        service::RunError,
-    },
-    time::now_ms,
 };
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::follower";

@@ -1,11 +1,12 @@
 //! The watcher's metrics, and the periodic work that they depend on.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
+use parking_lot::{Mutex, MutexGuard};
+use quorate_chain_access::time::{now_ms, steady_ms, to_ms};
 use quorate_policy::chain::Chain;
 use quorate_proto::books::{BooksPage, ChainProgress};
 use quorate_service::{
@@ -21,7 +22,6 @@ use super::{
         schedule,
     },
 };
-use crate::time::{now_ms, steady_ms, to_ms};
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::metrics";
 

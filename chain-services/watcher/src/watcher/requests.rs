@@ -4,6 +4,11 @@
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, stream};
+use quorate_chain_access::{
+    driver::Digest,
+    movement::{MovementKind, fingerprint, transfer_fingerprint},
+    time::now_ms,
+};
 use quorate_client::{
     Client, Error, RequestId, State, Status, admin::Wallet, list::Query, transfer::TransferQuery,
 };
@@ -24,13 +29,6 @@ use super::{
         outflows::{self, Finding, Outflow},
         request_index::{self, IndexedRequest},
     },
-};
-use crate::{
-    chains::{
-        driver::Digest,
-        movement::{MovementKind, fingerprint, transfer_fingerprint},
-    },
-    time::now_ms,
 };
 
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);

@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use quorate_chain_access::{configured::Chains, time::now_ms};
 use quorate_client::{
     Error, Fix, Retry,
     stops::{deliver_freeze, unfrozen_nodes},
@@ -19,7 +20,6 @@ use super::{
     OpenIncident, StepError, Task, Wait, Watcher, events,
     store::{MovementState, outbox, outflows},
 };
-use crate::{chains::configured::Chains, time::now_ms};
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::response";
 

@@ -1,8 +1,6 @@
 //! The blocks of one endpoint, on the chains where any block can be read by itself.
 
-use quorate_policy::chain::Family;
-
-use crate::chains::{
+use quorate_chain_access::{
     directory::Directory,
     evm::EvmBlocks,
     movement::{Block, Head, number_repeats},
@@ -11,6 +9,7 @@ use crate::chains::{
     solana::SolanaBlocks,
     tron::TronBlocks,
 };
+use quorate_policy::chain::Family;
 
 /// A reader of one endpoint's blocks.
 pub(super) enum Source {

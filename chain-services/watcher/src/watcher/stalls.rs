@@ -4,15 +4,12 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use quorate_audit::AuditEntry;
+use quorate_chain_access::{families, settings::ChainSettings, time::now_ms};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     StepError, Task, Wait, Watcher, events,
     store::{outbox, stalls},
-};
-use crate::{
-    chains::{families, settings::ChainSettings},
-    time::now_ms,
 };
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -216,10 +213,10 @@ impl Task for StallMonitor {
 
 #[cfg(test)]
 mod tests {
+    use quorate_chain_access::settings::RpcSettings;
     use quorate_policy::chain::Chain;
 
     use super::*;
-    use crate::chains::settings::RpcSettings;
 
     /// The height that stands for a follower without addresses.
     const LOADING: u64 = u64::MAX;

@@ -60,13 +60,12 @@ mod verdicts;
 mod votes;
 
 pub(crate) use self::movement_state::MovementState;
+use quorate_chain_access::movement::Movement;
+use quorate_chain_common::database::{JournalError, storage};
+
 use self::sql::{
     NO_VALUES, NamedValues, execute, execute_changes, exists, named, prepare, query_all, query_one,
     query_value, query_values,
-};
-use crate::{
-    chains::movement::Movement,
-    programs::journal::{JournalError, storage},
 };
 
 pub(crate) type Tx<'a> = rusqlite::Transaction<'a>;

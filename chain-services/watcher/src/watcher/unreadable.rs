@@ -6,10 +6,9 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use quorate_chain_access::movement::Block;
 use quorate_policy::chain::Address;
 use tokio::time::Instant;
-
-use crate::chains::movement::Block;
 
 const WINDOW: Duration = Duration::from_secs(600);
 /// The number of times that a block is read again, which takes up to ten seconds.
@@ -108,8 +107,9 @@ impl UnreadableBlocks {
 
 #[cfg(test)]
 mod tests {
+    use quorate_chain_access::unreadable::UnreadableTransaction;
+
     use super::{BlockHandling::*, *};
-    use crate::chains::unreadable::UnreadableTransaction;
 
     fn naming(addresses: &[Address]) -> Block {
         let addresses = addresses.iter().copied().collect();

@@ -4,6 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, stream};
 use quorate_audit::{IndexedEntry, Kind, Party, Proof};
+use quorate_chain_access::{
+    driver::Digest,
+    time::{now_ms, steady_ms, to_ms},
+};
 use quorate_client::{Error, Fix, RequestId};
 use quorate_policy::{cluster::ClusterFile, evaluate::MAX_SKEW_MS};
 use quorate_proto::{convert::OLDEST_ENTRY, v1};
@@ -16,10 +20,6 @@ use super::{
         request_index,
     },
     trust,
-};
-use crate::{
-    chains::driver::Digest,
-    time::{now_ms, steady_ms, to_ms},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::verification";

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
-use quorate_relayer::check_challenge;
+use quorate_watcher::check_challenge;
 
 use super::{InitiatorArgs, endpoints::EndpointArgs};
 

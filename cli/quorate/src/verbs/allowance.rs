@@ -16,7 +16,9 @@ use quorate_policy::{
     pasted::{PastedAddress, trim},
     time::format_utc,
 };
-use quorate_relayer::{Allowance, AllowanceList, Allowances, Initiator};
+use quorate_chain_access::evm::{Allowance, AllowanceList, Allowances};
+use quorate_chain_common::initiator::Initiator;
+use quorate_watcher::Revoke as _;
 use serde_json::{Value, json};
 
 use super::transfer::{active_policy, open_initiator};

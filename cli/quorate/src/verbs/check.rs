@@ -27,7 +27,7 @@ fn relayer(path: &Path, user: &User) -> Vec<String> {
         Ok(text) => text,
         Err(problem) => return report(path, vec![problem]),
     };
-    let (config, found) = quorate_relayer::Config::examine_text(path, &text);
+    let (config, found) = quorate_chain_common::settings::Config::examine_text(path, &text);
 
     let mut problems = report(path, found);
     if let Some(config) = config {

@@ -8,7 +8,8 @@ use std::path::Path;
 
 use quorate_node_cli::{args::RunArgs, clock::now_ms, config::ConfigFile, service};
 use quorate_policy::initiator::InitiatorKey;
-use quorate_relayer::{self as relayer, Config, Initiator, RunError};
+use quorate_chain_access::capabilities::Capability;
+use quorate_chain_common::{check::{self, Check}, initiator::Initiator, service::RunError, settings::Config};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
 
@@ -81,9 +82,9 @@ async fn serve(kind: Service, args: &RunArgs) -> Result<Reply, Fail> {
     let _supervision = Supervision::begin();
 
     let ended = match kind {
-        Service::Observer => relayer::observe(config, key, stop).await,
-        Service::Watcher => relayer::watch(config, key, revoker, open_incident, stop).await,
-        Service::Relayer => relayer::run(config, key, top_up_key, stop).await,
+        Service::Observer => quorate_relayer::observe(config, key, stop).await,
+        Service::Watcher => quorate_watcher::watch(config, key, revoker, open_incident, stop).await,
+        Service::Relayer => quorate_relayer::run(config, key, top_up_key, stop).await,
     };
     ended.map_err(|error| failure(&error))?;
     Ok(service::stopped())
@@ -125,7 +126,7 @@ async fn check(path: &Path) -> Result<Reply, Fail> {
     let (config, key, top_up_key) = load(path)?;
     revoker(&config)?;
     let top_up_key = top_up_key.map(|key| key.public_key());
-    let checks = relayer::check(&config, key.public_key(), top_up_key).await;
+    let checks = check::check(&config, key.public_key(), top_up_key).await;
     let checks = checks.map_err(Fail::invalid)?;
     let lines = checks.iter().flat_map(check_lines).map(|line| output::printable(&line));
     let human = lines.collect::<Vec<_>>().join("\n");
@@ -133,10 +134,10 @@ async fn check(path: &Path) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json!({"checks": checks})).exit(exit))
 }
 
-fn check_lines(check: &relayer::Check) -> Vec<String> {
+fn check_lines(check: &Check) -> Vec<String> {
     let word = if check.ok { "ok    " } else { "FAILED" };
     let mut lines = vec![format!("{word}  {}: {}", check.name, check.detail)];
-    for relayer::Capability { name, supported, detail, .. } in &check.capabilities {
+    for Capability { name, supported, detail, .. } in &check.capabilities {
         lines.push(match supported {
             Some(true) => format!("        yes      {name}"),
             Some(false) => format!("        no       {name}: {detail}"),

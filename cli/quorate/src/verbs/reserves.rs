@@ -14,10 +14,8 @@ use quorate_policy::{
         },
     },
 };
-use quorate_relayer::{
-    ChainReserves, FundedAddresses, Initiator, PendingSignature, ProofOutcome, RESERVES_STATEMENT,
-    ReserveProof, ReserveReport, is_provable,
-};
+use quorate_watcher::{ChainReserves, FundedAddresses, PendingSignature, ProofOutcome, RESERVES_STATEMENT, ReserveProof, ReserveReport, is_provable};
+use quorate_chain_common::initiator::Initiator;
 use serde_json::{Value, json};
 
 use super::{

@@ -13,7 +13,7 @@ use quorate_policy::{
 use quorate_proto::books::SignedAmount;
 
 use super::WatchedCoin;
-use crate::chains::{
+use crate::{
     changes::{Cause, ChangeLog},
     directory::Directory,
 };

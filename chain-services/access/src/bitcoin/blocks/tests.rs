@@ -3,11 +3,9 @@ use quorate_proto::books::SignedAmount;
 
 use super::*;
 use crate::{
-    chains::{
-        balances::{BalanceReader, BlockRef},
-        bitcoin::test_node::{TestNode, key, spend},
-        changes::describe,
-    },
+    balances::{BalanceReader, BlockRef},
+    bitcoin::test_node::{TestNode, key, spend},
+    changes::describe,
     fixtures::directory_of,
 };
 

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use futures_util::future::BoxFuture;
 use quorate_policy::{amount::Amount, chain::Asset};
 
-use crate::chains::{
+use crate::{
     bitcoin::{
         BitcoinDriver,
         coins::total,

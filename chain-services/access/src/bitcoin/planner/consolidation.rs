@@ -15,7 +15,7 @@ use ::bitcoin::{OutPoint, ScriptBuf, psbt::Input};
 use tokio::{task::JoinHandle, time::timeout};
 
 use super::{Batch, Step, drafting::MAX_PSBT, payments};
-use crate::chains::{
+use crate::{
     bitcoin::{
         BitcoinDriver,
         coins::Coin,

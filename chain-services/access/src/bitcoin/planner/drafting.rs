@@ -6,7 +6,7 @@ use ::bitcoin::{Transaction, TxOut, Txid};
 use quorate_policy::intent::MAX_RAW_TX;
 
 use super::{AVOID_MS, Step};
-use crate::chains::{
+use crate::{
     bitcoin::{BitcoinDriver, coins::Coin, selection::Selection, transaction::conflict_key},
     driver::{Draft, Job, Problem},
     obstacle::Obstacle,

@@ -4,18 +4,16 @@ use ::bitcoin::OutPoint;
 
 use super::{AVOID_MS, Batch, Step, consolidation::spent_coin, payments};
 use crate::{
-    chains::{
-        bitcoin::{
-            BitcoinDriver,
-            fees::TARGET_BLOCKS,
-            may_pay,
-            selection::{Replaced, Spending, rate_of},
-            spends::KeyState,
-        },
-        driver::{AttemptRecord, AttemptState, Job, Problem, Progress},
-        obstacle::{Obstacle, saturating_u64},
-        rpc::{ErrorClass, RpcError},
+    bitcoin::{
+        BitcoinDriver,
+        fees::TARGET_BLOCKS,
+        may_pay,
+        selection::{Replaced, Spending, rate_of},
+        spends::KeyState,
     },
+    driver::{AttemptRecord, AttemptState, Job, Problem, Progress},
+    obstacle::{Obstacle, saturating_u64},
+    rpc::{ErrorClass, RpcError},
     time::to_ms,
 };
 

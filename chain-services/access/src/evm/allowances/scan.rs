@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{APPROVAL_EVENTS, Grant, PERMIT2, Standard};
-use crate::chains::{
+use crate::{
     evm::logs::Log,
     rpc::{Endpoint, ErrorClass, RpcError},
 };
@@ -41,7 +41,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The position and the findings of the search for one owner. The watcher's journal stores it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct OwnerScan {
+pub struct OwnerScan {
     /// The blocks from `first` to the one before `next` have been searched.
     first: u64,
     pub(super) next: u64,
@@ -261,7 +261,7 @@ impl ApprovalScan {
 }
 
 /// Reads the owners' approval events, from these contracts or else from all.
-pub(in crate::chains::evm) async fn approval_logs(
+pub(in crate::evm) async fn approval_logs(
     endpoint: &Endpoint,
     blocks: RangeInclusive<u64>,
     owners: &[B256],

@@ -1,11 +1,11 @@
-use parking_lot::Mutex;
 use std::sync::Arc;
 
 use alloy_primitives::U64;
+use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::*;
-use crate::chains::scripted_chain;
+use crate::scripted_chain;
 
 const OWNERS: [Address; 2] = [Address::repeat_byte(1), Address::repeat_byte(2)];
 const TOKEN: Address = Address::repeat_byte(7);

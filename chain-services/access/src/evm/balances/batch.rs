@@ -19,7 +19,7 @@ use quorate_policy::{
     chain::{Address as ChainAddress, Asset},
 };
 
-use crate::chains::evm::transaction::balanceOfCall;
+use crate::evm::transaction::balanceOfCall;
 
 sol! {
     function arbBlockNumber();

@@ -4,7 +4,7 @@ use std::sync::{
 };
 
 use super::*;
-use crate::chains::{
+use crate::{
     balances::BalanceReader,
     evm::{
         logs::account,

@@ -11,20 +11,20 @@
 //! | all logs of the block | the bloom filter |
 //! | each transaction's receipt | every transaction, and the bloom filter |
 
-use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, hash_map::Entry},
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256, Bloom, BloomInput, U64, U256};
+use parking_lot::Mutex;
 use quorate_policy::chain::{Address as ChainAddress, Asset};
 use quorate_proto::books::SignedAmount;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
 use super::FullBlock;
-use crate::chains::{
+use crate::{
     directory::Directory,
     evm::{
         fields,

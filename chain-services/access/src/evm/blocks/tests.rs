@@ -6,10 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::*;
-use crate::{
-    chains::{evm::logs::TRANSFER_EVENTS, scripted_chain},
-    fixtures,
-};
+use crate::{evm::logs::TRANSFER_EVENTS, fixtures, scripted_chain};
 
 const OWN: Address = Address::repeat_byte(1);
 const PAYER: Address = Address::repeat_byte(2);

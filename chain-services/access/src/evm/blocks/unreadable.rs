@@ -5,7 +5,7 @@ use alloy_primitives::{Address, B256};
 use serde_json::value::RawValue;
 
 use super::{Transaction, own_transaction, receipts::BlockResults};
-use crate::chains::{
+use crate::{
     evm::logs::account,
     mentions::MentionScanner,
     movement::{Block, Movement, fingerprint},

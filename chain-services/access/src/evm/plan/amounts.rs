@@ -9,7 +9,7 @@ use quorate_policy::{
 };
 
 use super::gas::{GasLimits, coin_gas_limit};
-use crate::chains::{
+use crate::{
     driver::{AmountReader, Driver as _, Job, Quote},
     evm::{
         EvmDriver,

@@ -6,7 +6,7 @@ use alloy_primitives::U256;
 use quorate_policy::{amount::Amount, chain::Asset, payload::TransferIntent};
 
 use super::{Slots, gas::GasLimits};
-use crate::chains::{
+use crate::{
     driver::{Blocked, Job, Plan, Problem},
     evm::{
         chain::ChainReader,

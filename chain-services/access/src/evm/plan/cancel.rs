@@ -11,15 +11,13 @@ use super::{
     gas::coin_gas_limit,
 };
 use crate::{
-    chains::{
-        driver::{AttemptState, Blocked, Job, Problem, Progress},
-        evm::{
-            nonces::Slot,
-            transaction::{Call, UnsignedTransaction, to_u256},
-        },
-        obstacle,
-        rpc::RpcError,
+    driver::{AttemptState, Blocked, Job, Problem, Progress},
+    evm::{
+        nonces::Slot,
+        transaction::{Call, UnsignedTransaction, to_u256},
     },
+    obstacle,
+    rpc::RpcError,
     time::to_ms,
 };
 

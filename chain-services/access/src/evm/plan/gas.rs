@@ -6,7 +6,7 @@ use quorate_policy::{
 };
 
 use super::budget::Obstacle;
-use crate::chains::{
+use crate::{
     driver::Problem,
     evm::{
         chain::{ChainReader, Simulation},

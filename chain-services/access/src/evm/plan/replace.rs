@@ -10,14 +10,12 @@ use super::{
     gas::{GasLimits, checked_gas_limits},
 };
 use crate::{
-    chains::{
-        driver::Job,
-        evm::{
-            nonces::Slot,
-            transaction::{UnsignedTransaction, to_u256},
-        },
-        rpc::{ErrorClass, RpcError},
+    driver::Job,
+    evm::{
+        nonces::Slot,
+        transaction::{UnsignedTransaction, to_u256},
     },
+    rpc::{ErrorClass, RpcError},
     time::to_ms,
 };
 

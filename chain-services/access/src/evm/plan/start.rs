@@ -9,11 +9,9 @@ use super::{
     gas::{self, GasLimits},
 };
 use crate::{
-    chains::{
-        driver::{Job, Problem},
-        evm::transaction::Call,
-        rpc::RpcError,
-    },
+    driver::{Job, Problem},
+    evm::transaction::Call,
+    rpc::RpcError,
     time::{MonotonicTime, to_ms},
 };
 

@@ -14,18 +14,16 @@ use serde_json::{Value, json};
 
 use super::{PAYEE, SENDER, TOKEN, event};
 use crate::{
-    chains::{
-        driver::{
-            Account, AttemptRecord, AttemptState, Draft, Driver, Job, Plan, Problem, Progress,
-            SignedTransaction, Workload,
-        },
-        evm::{
-            FACTORY,
-            fees::Fees,
-            transaction::{Call, Sender, UnsignedTransaction},
-        },
-        scripted_chain::{self, MINUTE_MS},
+    driver::{
+        Account, AttemptRecord, AttemptState, Draft, Driver, Job, Plan, Problem, Progress,
+        SignedTransaction, Workload,
     },
+    evm::{
+        FACTORY,
+        fees::Fees,
+        transaction::{Call, Sender, UnsignedTransaction},
+    },
+    scripted_chain::{self, MINUTE_MS},
     time::MonotonicTime,
 };
 

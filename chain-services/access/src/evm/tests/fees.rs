@@ -16,7 +16,7 @@ use super::{
     PAYEE, TOKEN,
     driver::{HASH, USDC, account, attempted, driver, growing, job, plan_after, signed},
 };
-use crate::chains::{
+use crate::{
     driver::{Account, Driver, Job, Workload},
     evm::{FACTORY, chain::Receipt, transaction::UnsignedTransaction},
     rpc::ErrorClass,

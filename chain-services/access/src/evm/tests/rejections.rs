@@ -6,7 +6,7 @@ use quorate_policy::{amount::Amount, chain::Asset};
 use serde_json::json;
 
 use super::driver::{USDC, account, attempted, driver, growing, job, plan_after, problems, signed};
-use crate::chains::{
+use crate::{
     driver::{AttemptRecord, Job, Plan, Problem},
     evm::{FACTORY, fees::Fees, transaction::UnsignedTransaction},
     rpc::ErrorClass,

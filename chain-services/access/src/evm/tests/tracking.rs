@@ -1,9 +1,9 @@
 //! The calls that tracking needs, and its results after reorgs and without old state.
 
-use parking_lot::Mutex;
 use std::sync::Arc;
 
 use alloy_primitives::{B256, U64};
+use parking_lot::Mutex;
 use quorate_policy::{amount::Amount, chain::Asset};
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use super::{
     PAYEE, SENDER,
     driver::{HASH, account, attempted, driver, job, plan_after, problems, signed},
 };
-use crate::chains::{
+use crate::{
     driver::{
         Account, AttemptRecord, AttemptState, Job, Problem, Progress, SignedTransaction, Workload,
     },

@@ -2,12 +2,10 @@ use std::sync::Arc;
 
 use super::*;
 use crate::{
-    chains::{
-        balances::{BalanceReader, BlockRef},
-        evm::{
-            EvmBlocks,
-            test_node::{Anvil, scripted_endpoint},
-        },
+    balances::{BalanceReader, BlockRef},
+    evm::{
+        EvmBlocks,
+        test_node::{Anvil, scripted_endpoint},
     },
     fixtures::directory_of,
 };

@@ -8,7 +8,7 @@ use quorate_host::settings::Reader;
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::chains::{bitcoin::FACTORY, rpc::Endpoints, settings::read_chains};
+use crate::{bitcoin::FACTORY, rpc::Endpoints, settings::read_chains};
 
 /// Accepts only the credentials of the example in RFC 7617.
 async fn answer(request: Request<Incoming>) -> Result<Response<String>, Infallible> {

@@ -1,13 +1,13 @@
 //! Budgets, priorities and pauses, on a paused clock.
 
-use parking_lot::Mutex;
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt as _, future::join_all};
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::chains::rpc::{
+use crate::rpc::{
     Endpoint, Endpoints, ErrorClass, GRACE, Priority, RpcError,
     gate::{Gate, QueueRecord},
     scripted::{self, reply},

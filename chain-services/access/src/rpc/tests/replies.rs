@@ -1,12 +1,12 @@
 //! The classes of errors, and the bounds on responses.
 
-use parking_lot::Mutex;
 use std::{io::Write as _, sync::Arc};
 
 use flate2::{Compression, write::GzEncoder};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use crate::chains::rpc::{
+use crate::rpc::{
     ErrorClass::{self, *},
     scripted::{self, reply},
 };

@@ -12,7 +12,7 @@ use quorate_policy::{
 use quorate_proto::books::SignedAmount;
 
 use super::{Differences, Entry, TokenBalance, address, amount};
-use crate::chains::{
+use crate::{
     changes::{Cause, ChangeLog},
     solana::node::TOKEN_PROGRAMS,
 };

@@ -11,13 +11,11 @@ use serde_json::Value;
 
 use super::*;
 use crate::{
-    chains::{
-        balances::{BalanceReader, BlockRef},
-        changes::describe,
-        rpc::scripted,
-        settings::ChainSettings,
-    },
+    balances::{BalanceReader, BlockRef},
+    changes::describe,
     fixtures,
+    rpc::scripted,
+    settings::ChainSettings,
 };
 
 const OWN: Address = Address::Solana([1; 32]);

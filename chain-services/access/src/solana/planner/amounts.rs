@@ -8,7 +8,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use crate::chains::{
+use crate::{
     driver::{AmountReader, Driver as _, Job, Quote},
     rpc::{Endpoint, RpcError},
     solana::{

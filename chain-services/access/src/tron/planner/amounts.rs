@@ -9,17 +9,15 @@ use quorate_policy::{
 
 use super::LIFETIME_MS;
 use crate::{
-    chains::{
-        driver::{AmountReader, Driver as _, Job, Quote},
-        rpc::{Endpoint, RpcError},
-        tron::{
-            TronDriver,
-            node::{SOLID, Simulation},
-            progress::receipt,
-            transaction::{Envelope, TronAddress, encode, transfer_call},
-        },
-    },
+    driver::{AmountReader, Driver as _, Job, Quote},
+    rpc::{Endpoint, RpcError},
     time::now_ms,
+    tron::{
+        TronDriver,
+        node::{SOLID, Simulation},
+        progress::receipt,
+        transaction::{Envelope, TronAddress, encode, transfer_call},
+    },
 };
 
 /// The least energy that a quote assumes for a token transfer, since an address without tokens

@@ -2,14 +2,12 @@
 
 use super::*;
 use crate::{
-    chains::{
-        balances::{BalanceReader, BlockRef},
-        changes::describe,
-        directory::Directory,
-        movement::{FinalityBasis, Movement, MovementKind, fingerprint},
-        rpc::Priority,
-    },
+    balances::{BalanceReader, BlockRef},
+    changes::describe,
+    directory::Directory,
     fixtures::directory,
+    movement::{FinalityBasis, Movement, MovementKind, fingerprint},
+    rpc::Priority,
 };
 
 // From a USDT receipt of the main network (tronprotocol/java-tron, issue 3738).

@@ -13,10 +13,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use quorate_chain_access::driver::{Job, Problem, Progress};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{Worker, status::JobStatus, tasks::TaskResult};
-use crate::chains::driver::{Job, Problem, Progress};
 
 pub(super) const MAX_ACTIVE_ADDRESSES: usize = 64;
 /// The time after which an address with a blocked attempt is stuck.

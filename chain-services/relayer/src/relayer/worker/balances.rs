@@ -3,11 +3,11 @@
 //! An *account* is one sending address. A *quote* states a balance and the current fee for sending
 //! it.
 
+use quorate_chain_access::{driver::Quote, rpc::RpcError};
 use quorate_policy::chain::Asset;
 use quorate_proto::v1;
 
 use super::{LOG_TARGET, Worker};
-use crate::chains::{driver::Quote, rpc::RpcError};
 
 impl Worker {
     /// Makes the quotes that clients have requested from the coordinator.

@@ -10,11 +10,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{REPEAT_INTERVALS, Worker, round::Delivery, tasks::TaskResult};
-use crate::chains::{
+use quorate_chain_access::{
     driver::{AttemptRecord, Digest, Job, Progress},
     rpc::{ErrorClass, Priority, RpcError, too_few},
 };
+
+use super::{REPEAT_INTERVALS, Worker, round::Delivery, tasks::TaskResult};
 
 /// The latest broadcast of an attempt.
 #[derive(Debug, Default)]

@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use quorate_chain_access::{driver::Job, time::MonotonicTime};
 use quorate_client::{Error, Fix};
 
 use super::{
@@ -16,7 +17,6 @@ use super::{
     round::{CommitmentRequest, RoundId, pause_ms},
     tasks::{LOG_TARGET, TaskResult},
 };
-use crate::{chains::driver::Job, time::MonotonicTime};
 
 /// The pause after a request for non-signing commitments that failed for a temporary reason.
 const COMMITMENT_PAUSE_MS: u64 = 5_000;

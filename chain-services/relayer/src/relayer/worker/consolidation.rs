@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use quorate_chain_access::driver::{DepositSources, Digest, Job};
 use quorate_client::{
     Client, Error,
     transfer::{
@@ -19,10 +20,7 @@ use quorate_policy::{
 };
 
 use super::{LOG_TARGET, Timer, Worker, round::RoundId, tasks::TaskResult};
-use crate::{
-    chains::driver::{DepositSources, Digest, Job},
-    programs::relayer::Relayer,
-};
+use crate::relayer::Relayer;
 
 /// The time after which the sources of a consolidation that has not started are read again. It is
 /// long because the coins of each new source must be found by a scan of the chain's UTXO set.

@@ -9,6 +9,11 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_chain_access::{
+    driver::{Blocked, Digest, Job, Problem},
+    text::printable,
+};
+use quorate_chain_common::{cluster::RETRY_PAUSE, metrics::Event};
 use quorate_client::Error;
 use quorate_policy::{amount::Amount, document::Document, wallet_selector::WalletSelector};
 
@@ -17,15 +22,7 @@ use super::{
     status::JobStatus,
     tasks::{LOG_TARGET, TaskResult},
 };
-use crate::{
-    chains::driver::{Blocked, Digest, Job, Problem},
-    programs::{
-        cluster::RETRY_PAUSE,
-        metrics::Event,
-        relayer::top_up::{TopUp, can_raise_cap},
-    },
-    text::printable,
-};
+use crate::relayer::top_up::{TopUp, can_raise_cap};
 
 /// The pause after a top-up that failed.
 const FAILURE_PAUSE: Duration = Duration::from_secs(30);

@@ -14,20 +14,18 @@ use std::{
     time::{Duration, Instant},
 };
 
+use quorate_chain_access::{
+    driver::{Digest, Job, MAX_POLL_PAUSE, Plan, Workload},
+    rpc::RpcError,
+    time::{MonotonicTime, now_ms},
+};
+use quorate_chain_common::database::JournalError;
 use quorate_policy::{
     amount::Amount, document::Document, id::WalletId, wallet_selector::wallet_id,
 };
 
 use super::{
     BALANCE_INTERVALS, Worker, admission::Admission, funding::funded_account, is_included,
-};
-use crate::{
-    chains::{
-        driver::{Digest, Job, MAX_POLL_PAUSE, Plan, Workload},
-        rpc::RpcError,
-    },
-    programs::journal::JournalError,
-    time::{MonotonicTime, now_ms},
 };
 
 /// The size of a full *backlog*, which is the attempts of all accounts that wait for a signature.

@@ -9,6 +9,11 @@
 //! have no field in a report, so they are stored in its `detail` and removed before it is sent: the
 //! amount received, and the conflict key of an unpaid round.
 
+use quorate_chain_access::{
+    driver::{Blocked, Digest, Inclusion, Job, Problem, Progress},
+    rpc::{ErrorClass, RpcError},
+    text::printable,
+};
 use quorate_policy::amount::Amount;
 use quorate_proto::{
     states::{ReportOutcome, Stateful as _, TransferState},
@@ -18,13 +23,6 @@ use quorate_proto::{
 use super::{
     is_included,
     round::{Delivery, MAX_ATTEMPTS},
-};
-use crate::{
-    chains::{
-        driver::{Blocked, Digest, Inclusion, Job, Problem, Progress},
-        rpc::{ErrorClass, RpcError},
-    },
-    text::printable,
 };
 
 fn report(job: &Job, outcome: ReportOutcome) -> v1::ChainReport {

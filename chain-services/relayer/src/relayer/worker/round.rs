@@ -7,16 +7,13 @@
 //! If all its attempts are refused, the relayer asks the nodes for *non-signing commitments*, which
 //! end the round and free its conflict key. A transfer has only a few rounds.
 
-use quorate_proto::v1;
-
-use crate::{
-    chains::{
-        driver::{Digest, Progress},
-        rpc::RpcError,
-    },
-    programs::cluster::RefusalKind,
+use quorate_chain_access::{
+    driver::{Digest, Progress},
+    rpc::RpcError,
     time::MonotonicTime,
 };
+use quorate_chain_common::cluster::RefusalKind;
+use quorate_proto::v1;
 
 /// The most attempts of one round that are kept, including refused ones.
 pub(super) const MAX_ATTEMPTS: usize = 128;

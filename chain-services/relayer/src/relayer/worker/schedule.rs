@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::chains::driver::{AttemptRecord, AttemptState, Job};
+use quorate_chain_access::driver::{AttemptRecord, AttemptState, Job};
 
 /// The time of an account's next poll.
 #[derive(Debug)]

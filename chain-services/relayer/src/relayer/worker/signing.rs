@@ -13,6 +13,15 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
+use quorate_chain_access::{
+    driver::{AttemptState, Blocked, Digest, Draft, Problem, SignedTransaction},
+    time::{MonotonicTime, now_ms},
+};
+use quorate_chain_common::{
+    cluster::{AttemptRefusal, RefusalKind},
+    database::JournalError,
+    metrics::Event,
+};
 use quorate_policy::{
     intent::{Intent, SignedIntent},
     payload::Attempt,
@@ -24,15 +33,7 @@ use super::{
     round::Round,
     tasks::{LOG_TARGET, TaskResult},
 };
-use crate::{
-    chains::driver::{AttemptState, Blocked, Digest, Draft, Problem, SignedTransaction},
-    programs::{
-        cluster::{AttemptRefusal, RefusalKind},
-        journal::{JournalError, SignedAttempt},
-        metrics::Event,
-    },
-    time::{MonotonicTime, now_ms},
-};
+use crate::journal::SignedAttempt;
 
 /// The lifetime of an attempt's request. It is short because a request holds its conflict key
 /// until it expires, even if it is never signed.

@@ -19,6 +19,10 @@ use std::{
     sync::Arc,
 };
 
+use quorate_chain_access::{
+    driver::{AttemptRecord, AttemptState, Digest, Draft, Job, Progress},
+    rpc::RpcError,
+};
 use quorate_policy::payload::{Claim, TransferIntent};
 use quorate_proto::v1;
 
@@ -28,14 +32,8 @@ use super::{
     transfer::{OpenTransfer, record_of},
 };
 use crate::{
-    chains::{
-        driver::{AttemptRecord, AttemptState, Digest, Draft, Job, Progress},
-        rpc::RpcError,
-    },
-    programs::{
-        feed::{ListedAttempt, TransferUpdate},
-        journal::{SignedAttempt, StoredRound},
-    },
+    feed::{ListedAttempt, TransferUpdate},
+    journal::{SignedAttempt, StoredRound},
 };
 
 /// The open work of one account.

@@ -7,16 +7,16 @@
 
 use std::collections::HashMap;
 
+use quorate_chain_access::{
+    driver::{Blocked, Digest, Job, Problem, Progress},
+    time::{now_ms, to_ms},
+};
+use quorate_chain_common::metrics::AccountLoad;
 use quorate_proto::v1;
 
 use super::{
     LOG_TARGET, TOLERATED_FAILURES, Worker, admission::MAX_ACTIVE_ADDRESSES,
     funding::funded_account, report,
-};
-use crate::{
-    chains::driver::{Blocked, Digest, Job, Problem, Progress},
-    programs::metrics::AccountLoad,
-    time::{now_ms, to_ms},
 };
 
 /// A job, and the problem that blocks it.

@@ -1,13 +1,12 @@
 //! Applies the results of a worker's slow calls, which run concurrently as tasks.
 
+use quorate_chain_access::driver::{DepositSources, Digest};
+use quorate_chain_common::{cluster::AttemptRefusal, database::JournalError};
 use quorate_client::Error;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Worker, admission::Admission, broadcast::BroadcastOutcome, round::RoundId};
-use crate::{
-    chains::driver::{DepositSources, Digest},
-    programs::{cluster::AttemptRefusal, journal::JournalError, relayer::top_up::TopUp},
-};
+use crate::relayer::top_up::TopUp;
 
 pub(super) const LOG_TARGET: &str = "quorate_relayer::worker::tasks";
 

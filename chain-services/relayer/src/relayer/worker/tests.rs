@@ -5,6 +5,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use quorate_chain_access::{
+    driver::{AttemptState, Blocked, Draft, Inclusion, Job, Problem, Progress, SignedTransaction},
+    rpc::{ErrorClass, RpcError},
+    scripted_chain::rejection,
+    time::MonotonicTime,
+};
+use quorate_chain_common::cluster::RefusalKind;
 use quorate_policy::{
     amount::Amount,
     chain::Asset,
@@ -23,20 +30,9 @@ use super::{
     throttle::Throttle,
 };
 use crate::{
-    chains::{
-        driver::{
-            AttemptState, Blocked, Draft, Inclusion, Job, Problem, Progress, SignedTransaction,
-        },
-        rpc::{ErrorClass, RpcError},
-        scripted_chain::rejection,
-    },
+    feed::{ListedAttempt, TransferUpdate},
     fixtures::{EXPIRES_MS, attempt, payment, transfer},
-    programs::{
-        cluster::RefusalKind,
-        feed::{ListedAttempt, TransferUpdate},
-        journal::StoredRound,
-    },
-    time::MonotonicTime,
+    journal::StoredRound,
 };
 
 const NOW_MS: u64 = 10;

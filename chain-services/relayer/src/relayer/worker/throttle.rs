@@ -4,7 +4,7 @@
 //! or coin. When a limit has quota left for a few of many waiting transfers, starting all of them
 //! would use up the rounds of the rest.
 
-use crate::time::MonotonicTime;
+use quorate_chain_access::time::MonotonicTime;
 
 /// The time in which the coordinator learns that the other transfers must wait too.
 const PAUSE_MS: u64 = 2_000;

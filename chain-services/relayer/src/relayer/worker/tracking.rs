@@ -7,6 +7,12 @@
 
 use std::mem::discriminant;
 
+use quorate_chain_access::{
+    driver::{Blocked, Digest, Job, Problem, Progress},
+    rpc::RpcError,
+    time::now_ms,
+};
+use quorate_chain_common::{database::JournalError, metrics::Event};
 use quorate_policy::{amount::Amount, chain::Asset};
 use quorate_proto::{states::ReportOutcome, v1};
 use tokio::time::sleep;
@@ -14,14 +20,6 @@ use tokio::time::sleep;
 use super::{
     LOG_TARGET, MIN_STEP_INTERVAL, TOLERATED_FAILURES, Worker, funding::funded_account,
     is_included, report,
-};
-use crate::{
-    chains::{
-        driver::{Blocked, Digest, Job, Problem, Progress},
-        rpc::RpcError,
-    },
-    programs::{journal::JournalError, metrics::Event},
-    time::now_ms,
 };
 
 impl Worker {

@@ -11,6 +11,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use quorate_chain_access::{
+    driver::{AttemptRecord, AttemptState, Digest, Job, Progress},
+    time::MonotonicTime,
+};
 use quorate_policy::{
     amount::Amount,
     intent::SignedIntent,
@@ -23,12 +27,8 @@ use quorate_proto::{
 
 use super::round::{CommitmentRequest, Delivery, MAX_ATTEMPTS, Round};
 use crate::{
-    chains::driver::{AttemptRecord, AttemptState, Digest, Job, Progress},
-    programs::{
-        feed::{ListedAttempt, TransferUpdate},
-        journal::SignedAttempt,
-    },
-    time::MonotonicTime,
+    feed::{ListedAttempt, TransferUpdate},
+    journal::SignedAttempt,
 };
 
 /// A transfer that a worker sends or tracks.

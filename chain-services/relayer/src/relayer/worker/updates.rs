@@ -4,14 +4,12 @@
 //! transfer, and a *round* is a transfer's attempts that share a nonce or coin. To *adopt* an
 //! attempt is to track one that another instance of the relayer has made.
 
+use quorate_chain_access::{driver::Digest, time::now_ms};
+use quorate_chain_common::database::JournalError;
 use quorate_policy::intent::SignedIntent;
 
 use super::{Worker, signing::paid_transfers};
-use crate::{
-    chains::driver::Digest,
-    programs::{feed::TransferUpdate, journal::JournalError},
-    time::now_ms,
-};
+use crate::feed::TransferUpdate;
 
 const LOG_TARGET: &str = "quorate_relayer::worker::updates";
 

@@ -14,7 +14,7 @@ use futures_util::FutureExt as _;
 use hyper::body::Buf as _;
 use tokio::sync::Notify;
 
-use crate::programs::rpc_endpoint::{
+use crate::rpc_endpoint::{
     body::ResponseBody,
     calls::{CallHandle, Calls, MAX_CALLS},
     journal::{CallJournal, CallKey, Submission},

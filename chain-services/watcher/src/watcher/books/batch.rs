@@ -11,6 +11,11 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use quorate_chain_access::{
+    directory::Directory,
+    rpc::RpcError,
+    time::{now_ms, to_ms},
+};
 use quorate_policy::chain::Family;
 
 use super::{
@@ -21,20 +26,16 @@ use super::{
     remainder::Difference,
     search::{self, DifferenceRows},
 };
-use crate::{
-    chains::{directory::Directory, rpc::RpcError},
-    programs::watcher::{
-        StepError, Watcher,
-        store::{
-            Stored, Tx,
-            addresses::{self, DepositAge},
-            agreement, checks, coverage,
-            entries::{self, Entry},
-            holdings::Holding,
-            ledger::{self, HeightRange, LedgerBlock},
-        },
+use crate::watcher::{
+    StepError, Watcher,
+    store::{
+        Stored, Tx,
+        addresses::{self, DepositAge},
+        agreement, checks, coverage,
+        entries::{self, Entry},
+        holdings::Holding,
+        ledger::{self, HeightRange, LedgerBlock},
     },
-    time::{now_ms, to_ms},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::reconciler";

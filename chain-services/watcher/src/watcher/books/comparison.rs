@@ -9,17 +9,15 @@
 
 use std::cmp::Reverse;
 
+use quorate_chain_access::balances::Reading;
 use quorate_policy::{amount::Amount, chain::Chain};
 use quorate_proto::books::SignedAmount;
 
 use super::quorum::with_quorum;
-use crate::{
-    chains::balances::Reading,
-    programs::watcher::store::{
-        Stored, Tx,
-        holdings::{self, Holding},
-        ledger::{self, HeightRange},
-    },
+use crate::watcher::store::{
+    Stored, Tx,
+    holdings::{self, Holding},
+    ledger::{self, HeightRange},
 };
 
 /// The result of comparing one balance with the books.

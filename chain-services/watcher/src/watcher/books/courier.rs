@@ -5,21 +5,17 @@
 
 use std::time::Duration;
 
+use quorate_chain_access::time::now_ms;
+use quorate_chain_common::cluster::{Cluster, RETRY_PAUSE};
 use quorate_client::{Ask, Error, Fix};
 use quorate_proto::{
     books::PageHash,
     v1::{NewestPage, PagesQuery, SignedPage, SignedPages},
 };
 
-use crate::{
-    programs::{
-        cluster::{Cluster, RETRY_PAUSE},
-        watcher::{
-            StepError, Task, Wait, Watcher,
-            store::{Stored, pages},
-        },
-    },
-    time::now_ms,
+use crate::watcher::{
+    StepError, Task, Wait, Watcher,
+    store::{Stored, pages},
 };
 
 /// The longest pause after failures. A coordinator that keeps another watcher's books refuses every

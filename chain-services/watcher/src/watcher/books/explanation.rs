@@ -10,23 +10,21 @@
 
 use std::collections::BTreeSet;
 
+use quorate_chain_access::{
+    changes::{Cause, InnerTransfer},
+    directory::Directory,
+};
 use quorate_policy::chain::{Asset, token_address};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
 use super::quorum_reader::RereadBlock;
-use crate::{
-    chains::{
-        changes::{Cause, InnerTransfer},
-        directory::Directory,
-    },
-    programs::watcher::store::{
-        Stored, Tx,
-        entries::{self, Announcement, Entry, UNSIGNED},
-        holdings::{self, Holding},
-        ledger,
-        postings::{Posting, PostingSource},
-        row_ids, screening,
-    },
+use crate::watcher::store::{
+    Stored, Tx,
+    entries::{self, Announcement, Entry, UNSIGNED},
+    holdings::{self, Holding},
+    ledger,
+    postings::{Posting, PostingSource},
+    row_ids, screening,
 };
 
 /// The mark of a row whose amount follows from the balance, because no receipt or trace states it.

@@ -9,23 +9,19 @@ use std::{
     sync::Arc,
 };
 
+use quorate_chain_access::{changes::InnerTransfer, directory::Directory, rpc::RpcError};
+use quorate_chain_common::database::Database;
 use quorate_proto::books::SignedAmount;
 
 use super::{
     comparison::{Comparison, ComparisonTarget},
     quorum_reader::{QuorumReader, RereadBlock},
 };
-use crate::{
-    chains::{changes::InnerTransfer, directory::Directory, rpc::RpcError},
-    programs::{
-        journal::Database,
-        watcher::{
-            StepError,
-            store::{
-                holdings::Holding,
-                ledger::{self, LedgerBlock},
-            },
-        },
+use crate::watcher::{
+    StepError,
+    store::{
+        holdings::Holding,
+        ledger::{self, LedgerBlock},
     },
 };
 

@@ -13,6 +13,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use quorate_chain_access::directory::Directory;
 use quorate_policy::{chain::Asset, document::units::format::network_unit};
 use quorate_proto::books::{RowKind, SignedAmount};
 
@@ -22,17 +23,14 @@ use super::{
     history::ChainHistory,
     quorum_reader::RereadBlock,
 };
-use crate::{
-    chains::directory::Directory,
-    programs::watcher::{
-        StepError,
-        store::{
-            Stored, Tx,
-            breaches::{self, BreachExposure},
-            entries::{Entry, total},
-            holdings::Holding,
-            ledger::HeightRange,
-        },
+use crate::watcher::{
+    StepError,
+    store::{
+        Stored, Tx,
+        breaches::{self, BreachExposure},
+        entries::{Entry, total},
+        holdings::Holding,
+        ledger::HeightRange,
     },
 };
 

@@ -1,8 +1,7 @@
 //! Collects the answers of endpoints until a quorum agrees.
 
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-
-use crate::chains::rpc::{RpcError, too_few};
+use quorate_chain_access::rpc::{RpcError, too_few};
 
 /// A query to one endpoint.
 pub(super) type EndpointCall<'a, T> = BoxFuture<'a, Result<T, RpcError>>;

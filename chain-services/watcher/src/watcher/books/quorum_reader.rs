@@ -6,6 +6,15 @@
 
 use std::time::Duration;
 
+use quorate_chain_access::{
+    balances::{BalanceReader, BlockRef, Reading},
+    changes::InnerTransfer,
+    directory::Directory,
+    movement::Block,
+    rpc::{Endpoints, ErrorClass, Priority, RpcError, too_few},
+    settings::ChainSettings,
+};
+use quorate_chain_common::database::Database;
 use quorate_policy::chain::{Address, Asset, Chain};
 use tokio::time::{Instant, sleep};
 
@@ -13,27 +22,14 @@ use super::{
     comparison::{self, Comparison, ComparisonTarget},
     quorum::{self, CallResults, EndpointCall},
 };
-use crate::{
-    chains::{
-        balances::{BalanceReader, BlockRef, Reading},
-        changes::InnerTransfer,
-        directory::Directory,
-        movement::Block,
-        rpc::{Endpoints, ErrorClass, Priority, RpcError, too_few},
-        settings::ChainSettings,
-    },
-    programs::{
-        journal::Database,
-        watcher::{
-            StepError,
-            source::Source,
-            store::{
-                Stored, Tx,
-                holdings::Holding,
-                ledger::{self, LedgerBlock},
-                postings::{self, Posting},
-            },
-        },
+use crate::watcher::{
+    StepError,
+    source::Source,
+    store::{
+        Stored, Tx,
+        holdings::Holding,
+        ledger::{self, LedgerBlock},
+        postings::{self, Posting},
     },
 };
 

@@ -7,6 +7,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_chain_access::{configured::Chains, directory::Directory, time::now_ms};
+use quorate_chain_common::cluster::RETRY_PAUSE;
 use tokio::time::Instant;
 
 use super::{
@@ -16,23 +18,16 @@ use super::{
     rotation::Rotation,
     search,
 };
-use crate::{
-    chains::{configured::Chains, directory::Directory},
-    programs::{
-        cluster::RETRY_PAUSE,
-        watcher::{
-            StepError, Task, Wait, Watcher,
-            store::{
-                Stored, Tx,
-                checks::{self, DueHoldings},
-                followers,
-                holdings::Holding,
-                ledger::{self, LedgerExtent},
-                retries,
-            },
-        },
+use crate::watcher::{
+    StepError, Task, Wait, Watcher,
+    store::{
+        Stored, Tx,
+        checks::{self, DueHoldings},
+        followers,
+        holdings::Holding,
+        ledger::{self, LedgerExtent},
+        retries,
     },
-    time::now_ms,
 };
 
 /// The most blocks by which the ledger may trail the endpoints. They delete older state.

@@ -3,6 +3,11 @@
 //! The *journal* is the watcher's database. A *page* is a signed, numbered batch of the books'
 //! rows, and names the hash of the page before it.
 
+use quorate_chain_common::{
+    cluster::{Cluster, RETRY_PAUSE},
+    database::Database,
+    service::RunError,
+};
 use quorate_client::Error;
 use quorate_proto::{
     books::{BooksPage, PageHash},
@@ -10,14 +15,9 @@ use quorate_proto::{
 };
 
 use super::courier::pages_after;
-use crate::programs::{
-    cluster::{Cluster, RETRY_PAUSE},
-    journal::Database,
-    service::RunError,
-    watcher::store::{
-        pages::{self, SealedPage},
-        recovery::{self, RecoveredPage},
-    },
+use crate::watcher::store::{
+    pages::{self, SealedPage},
+    recovery::{self, RecoveredPage},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::courier";

@@ -4,24 +4,20 @@
 //! the sum of its rows. An *opening balance* is what it had before the watcher began to book it.
 //! An *entry* is a row with its *anchor*: the block that must be final before the row is.
 
+use quorate_chain_access::directory::Directory;
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::{Asset, Family};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
-use crate::{
-    chains::directory::Directory,
-    programs::{
-        journal::storage,
-        watcher::store::{
-            Stored, Tx,
-            breaches::REPLACED_BLOCK,
-            checks,
-            coverage::HoldingCoverage,
-            entries::{self, Announcement, Entry},
-            holdings::Holding,
-            ledger::{self, HeightRange, LedgerBlock},
-            row_ids,
-        },
-    },
+use crate::watcher::store::{
+    Stored, Tx,
+    breaches::REPLACED_BLOCK,
+    checks,
+    coverage::HoldingCoverage,
+    entries::{self, Announcement, Entry},
+    holdings::Holding,
+    ledger::{self, HeightRange, LedgerBlock},
+    row_ids,
 };
 
 /// An amount by which a balance exceeds the books, with the block that it is dated to.

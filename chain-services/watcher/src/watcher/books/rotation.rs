@@ -8,6 +8,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_chain_access::{directory::Directory, time::now_ms};
 use quorate_policy::{
     chain::{Asset, Family},
     wallet_selector::wallet_id,
@@ -15,18 +16,14 @@ use quorate_policy::{
 use tokio::time::Instant;
 
 use super::batch::BatchReconciler;
-use crate::{
-    chains::directory::Directory,
-    programs::watcher::{
-        StepError, Watcher,
-        store::{
-            Stored, Tx,
-            holdings::Holding,
-            ledger::{self, HeightRange, LedgerExtent},
-            passes::{self, PassAssets, RotationPass},
-        },
+use crate::watcher::{
+    StepError, Watcher,
+    store::{
+        Stored, Tx,
+        holdings::Holding,
+        ledger::{self, HeightRange, LedgerExtent},
+        passes::{self, PassAssets, RotationPass},
     },
-    time::now_ms,
 };
 
 const DAY: Duration = Duration::from_secs(86_400);

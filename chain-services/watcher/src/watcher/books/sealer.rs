@@ -5,21 +5,17 @@
 
 use std::time::Duration;
 
+use quorate_chain_access::time::now_ms;
+use quorate_chain_common::database::storage;
 use quorate_proto::books::BooksPage;
 use tokio::time::Instant;
 
-use crate::{
-    programs::{
-        journal::storage,
-        watcher::{
-            StepError, Task, Wait, Watcher,
-            store::{
-                Stored, Tx, agreement,
-                pages::{self, SealedPage},
-            },
-        },
+use crate::watcher::{
+    StepError, Task, Wait, Watcher,
+    store::{
+        Stored, Tx, agreement,
+        pages::{self, SealedPage},
     },
-    time::now_ms,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -14,6 +14,7 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
+use quorate_chain_access::rpc::RpcError;
 use quorate_proto::books::{RowKind, SignedAmount};
 
 use super::{
@@ -22,20 +23,17 @@ use super::{
     investigation::{BlockChange, Investigation, SearchAttempt},
     remainder::{Difference, Remainder},
 };
-use crate::{
-    chains::rpc::RpcError,
-    programs::watcher::{
-        StepError,
-        store::{
-            Tx,
-            breaches::REPLACED_BLOCK,
-            checks, coverage,
-            entries::{self, Announcement, Entry, total},
-            holdings::{self, Holding},
-            ledger::HeightRange,
-            retries::UnexplainedRow,
-            row_ids,
-        },
+use crate::watcher::{
+    StepError,
+    store::{
+        Tx,
+        breaches::REPLACED_BLOCK,
+        checks, coverage,
+        entries::{self, Announcement, Entry, total},
+        holdings::{self, Holding},
+        ledger::HeightRange,
+        retries::UnexplainedRow,
+        row_ids,
     },
 };
 

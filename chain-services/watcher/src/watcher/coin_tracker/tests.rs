@@ -1,5 +1,9 @@
 use std::{collections::BTreeSet, sync::Arc};
 
+use quorate_chain_access::{
+    bitcoin::test_node::{TestNode, key, spend},
+    movement::MovementKind,
+};
 use quorate_policy::{
     chain::{Address, Network},
     document::Document,
@@ -7,16 +11,10 @@ use quorate_policy::{
 use tempfile::TempDir;
 
 use super::*;
-use crate::{
-    chains::{
-        bitcoin::test_node::{TestNode, key, spend},
-        movement::MovementKind,
-    },
-    programs::watcher::store::{
-        self, Tx,
-        addresses::{self, DerivedAddress},
-        followers,
-    },
+use crate::watcher::store::{
+    self, Tx,
+    addresses::{self, DerivedAddress},
+    followers,
 };
 
 const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);

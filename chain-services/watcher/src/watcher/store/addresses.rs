@@ -10,6 +10,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use quorate_chain_access::driver::Digest;
+use quorate_chain_common::database::storage;
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     wallet_selector::wallet_id,
@@ -19,7 +21,6 @@ use super::{
     NO_VALUES, Stored, Tx, coverage, execute, execute_changes, exists, named, query_all, query_one,
     query_value, query_values, screening, unsigned,
 };
-use crate::{chains::driver::Digest, programs::journal::storage};
 
 /// The most wallets of one chain whose watched range each page repeats.
 const MAX_PAGED_RANGES: u32 = 200;

@@ -8,6 +8,7 @@
 //! schedules *checks*, which compare holdings with the chain. A check is a *mention* if the block
 //! may contain such a hidden change.
 
+use quorate_chain_access::directory::Directory;
 use quorate_policy::chain::{Address, Asset, Chain};
 
 use super::{
@@ -21,7 +22,6 @@ use super::{
     query_value, unsigned,
     votes::{self, BlockHeader, BlockVote, PostingVotes, VoteOutcome},
 };
-use crate::chains::directory::Directory;
 
 /// The most blocks that one call books, and that it makes final. It bounds a transaction's time.
 const MAX_STEPS: usize = 256;

@@ -1,9 +1,10 @@
 //! The positions and findings of the searches for approval events.
 
+use quorate_chain_access::evm::SavedScans;
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::Chain;
 
 use super::{Stored, Tx, execute, named, query_all};
-use crate::{chains::evm::SavedScans, programs::journal::storage};
 
 pub(crate) fn load(tx: &Tx<'_>, chain: Chain) -> Stored<SavedScans> {
     let select = "SELECT endpoint, owner, state FROM approval_scan JOIN follower ON id = follower \

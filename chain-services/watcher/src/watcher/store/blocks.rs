@@ -5,6 +5,11 @@
 //! records that one follower has a movement in a block. A block's *postings* are its balance
 //! changes, on which the followers vote for the books.
 
+use quorate_chain_access::{
+    driver::Digest,
+    movement::{Block, FinalityBasis, Head, Movement, MovementKind},
+};
+use quorate_chain_common::database::storage;
 use sha2::{Digest as _, Sha256};
 
 use super::{
@@ -16,13 +21,7 @@ use super::{
     postings::{self, Posting},
     query_all, query_one, query_value, query_values, unsigned, votes,
 };
-use crate::{
-    chains::{
-        driver::Digest,
-        movement::{Block, FinalityBasis, Head, Movement, MovementKind},
-    },
-    programs::{journal::storage, watcher::events},
-};
+use crate::watcher::events;
 
 /// The final blocks that are kept for comparison with slower endpoints.
 const RETAINED_FINAL: u64 = 1_024;

@@ -8,6 +8,7 @@
 //! A breach can go unnoticed while blocks are *skipped* by configuration, and is forgotten in a
 //! *recovery*, which rebuilds a lost journal from the signed pages.
 
+use quorate_chain_common::database::integer;
 use quorate_policy::chain::Chain;
 use quorate_proto::books::SignedAmount;
 
@@ -17,7 +18,6 @@ use super::{
     ledger::{self, HeightRange},
     named, query_all, query_one, query_value, query_values, unsigned,
 };
-use crate::programs::journal::integer;
 
 /// The mark of an unexplained row that may stem from a replaced final block. Unlike the record of
 /// the breach, it is in the pages, so it survives the loss of the journal.

@@ -8,8 +8,9 @@
 //! Outflows are stored as *movements*. A *sighting* is one endpoint's report of a movement. A
 //! movement is *dropped* if it has neither a sighting nor a quorum.
 
+use quorate_chain_access::driver::Digest;
+
 use super::{Stored, Tx, execute, exists, named, query_all, query_value, query_values};
-use crate::chains::driver::Digest;
 
 /// The availability of a request to an outflow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

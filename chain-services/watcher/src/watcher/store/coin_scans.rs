@@ -6,10 +6,10 @@
 //! scan number and address, one *part* per call. It stores the scan number that it has completed,
 //! and the last address of its last part.
 
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::{Address, Chain};
 
 use super::{Stored, Tx, execute, exists, named, query_all, query_one, query_value, unsigned};
-use crate::programs::journal::storage;
 
 /// The extent to which scans have found the old coins that a block may spend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,6 +5,8 @@
 
 use std::collections::HashMap;
 
+use quorate_chain_access::bitcoin::WatchedCoin;
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::{Address, Chain};
 
 use super::{
@@ -12,7 +14,6 @@ use super::{
     addresses::{self, DepositAge},
     execute, named, query_one, unsigned,
 };
-use crate::{chains::bitcoin::WatchedCoin, programs::journal::storage};
 
 /// The blocks for which a spent coin is kept, in case a reorg restores it.
 const RETAINED_BLOCKS: u64 = 1_000;

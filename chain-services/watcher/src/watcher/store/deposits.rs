@@ -5,16 +5,14 @@
 //! that block is final for a quorum. A reorg makes it pending again. A deposit that cannot be spent
 //! is *held*, and is not confirmed here. The events of one from a watched address are `internal`.
 
+use quorate_chain_access::{driver::Digest, movement::Movement};
 use quorate_policy::chain::Address;
 
 use super::{
     MovementState, Stored, Tx, decode_movement, execute, followers::FollowerContext, named, outbox,
     query_all, query_one, screening, unsigned,
 };
-use crate::{
-    chains::{driver::Digest, movement::Movement},
-    programs::watcher::events::{self, DepositFacts},
-};
+use crate::watcher::events::{self, DepositFacts};
 
 /// The endpoints that have a deposit in one block.
 struct BlockSupport {

@@ -9,6 +9,7 @@
 //! output matures: it is reversed, and a deposit takes its place.
 
 use bitcoin::constants::COINBASE_MATURITY;
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::{Chain, Family};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,6 @@ use super::{
     ledger::LedgerBlock,
     named, query_all, query_value, query_values, row_ids, unsigned,
 };
-use crate::programs::journal::storage;
 
 /// The mark of a loss that the cluster did not sign.
 pub(crate) const UNSIGNED: &str = "unsigned";

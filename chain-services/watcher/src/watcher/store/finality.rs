@@ -7,6 +7,8 @@
 //! Deposits and outflows are stored as *movements*. A *sighting* is one endpoint's report of a
 //! movement at a height. A row's *announcement* is the event that it raises once it is final.
 
+use quorate_chain_access::directory::Directory;
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::Chain;
 use quorate_proto::books::{Row, RowKind};
 
@@ -17,10 +19,7 @@ use super::{
     unsigned,
     verdicts::VerdictCache,
 };
-use crate::{
-    chains::directory::Directory,
-    programs::{journal::storage, watcher::events},
-};
+use crate::watcher::events;
 
 /// Returns whether an outflow at this height is still being compared with the requests. One that
 /// has raised an alert for taking too long no longer counts, so that it cannot hold up the books.

@@ -6,15 +6,13 @@
 //! reports agrees. It cannot advance without them, so a follower must not be ahead of what it has
 //! reported.
 
+use quorate_chain_access::directory::Directory;
+use quorate_chain_common::database::{integer, storage};
 use quorate_policy::chain::Chain;
 
 use super::{
     NO_VALUES, Stored, Tx, coin_scans, coins, execute, named, query_all, query_one, query_value,
     query_values, unsigned,
-};
-use crate::{
-    chains::directory::Directory,
-    programs::journal::{integer, storage},
 };
 
 /// The tables with rows of each follower.

@@ -5,6 +5,8 @@
 //! instead of a transaction, and its *anchor* is the block at which the difference was read.
 //! Amounts are stored as decimal text, so they are added up here, and a loss starts with `-`.
 
+use quorate_chain_access::directory::Directory;
+use quorate_chain_common::database::storage;
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain},
@@ -16,7 +18,6 @@ use super::{
     ledger::{HeightRange, LedgerBlock, MAX_TIME_MS},
     named, query_value, query_values, unsigned,
 };
-use crate::{chains::directory::Directory, programs::journal::storage};
 
 /// The SQL condition that a row is a correction. SQLite uses the index `corrections` only for a
 /// query with exactly this text.

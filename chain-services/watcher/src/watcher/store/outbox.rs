@@ -1,9 +1,9 @@
 //! The events that wait for the audit log.
 
 use quorate_audit::AuditEntry;
+use quorate_chain_common::database::storage;
 
 use super::{NO_VALUES, Stored, Tx, execute, named, query_all};
-use crate::programs::journal::storage;
 
 /// An event with its position in the queue.
 pub(crate) struct QueuedEvent {

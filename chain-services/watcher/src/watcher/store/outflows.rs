@@ -9,6 +9,12 @@
 
 use std::collections::BTreeMap;
 
+use quorate_chain_access::{
+    directory::Directory,
+    driver::Digest,
+    movement::{Movement, MovementKind},
+};
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::Chain;
 use quorate_proto::books::Row;
 
@@ -16,17 +22,7 @@ use super::{
     MovementState, NO_VALUES, NamedValues, Stored, Tx, claims, decode_movement, execute, named,
     outbox, prepare, query_all, query_values, screening, unsigned,
 };
-use crate::{
-    chains::{
-        directory::Directory,
-        driver::Digest,
-        movement::{Movement, MovementKind},
-    },
-    programs::{
-        journal::storage,
-        watcher::events::{self, OutflowEvent},
-    },
-};
+use crate::watcher::events::{self, OutflowEvent};
 
 /// The longest time by which an undecided outflow is postponed.
 pub(crate) const MAX_PAUSE_MS: u64 = 600_000;

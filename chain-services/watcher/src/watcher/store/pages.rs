@@ -6,6 +6,8 @@
 //! booked, and through which it is *reconciled* with the chain's balances. A watcher that loses its
 //! journal recovers all this from the pages.
 
+use quorate_chain_access::driver::Digest;
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::Chain;
 use quorate_proto::books::{
     BooksPage, ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES, PageHash,
@@ -16,7 +18,6 @@ use super::{
     ledger::{self, LedgerExtent, UNKNOWN_HASH},
     named, passes, prepare, query_all, query_one, query_value, query_values, unsigned,
 };
-use crate::{chains::driver::Digest, programs::journal::storage};
 
 /// The most bytes of rows in a page. The rest is for keys and progress.
 const MAX_ROW_BYTES: usize = MAX_PAGE_BYTES / 2;

@@ -7,13 +7,13 @@
 //! height in `pending`, and the height of the pass's last reading in `pending_end`. The table
 //! `due_check` has the single balances that must be compared again, apart from the rotation.
 
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::{Address, Chain, Family};
 
 use super::{
     NO_VALUES, Stored, Tx, execute, exists, holdings::IS_CORRECTION, named, query_all, query_one,
     query_value, unsigned,
 };
-use crate::programs::journal::storage;
 
 /// On Solana and Tron, a pass ends this many addresses after the last one with a deposit.
 const NEAR_ADDRESSES: u32 = 100;

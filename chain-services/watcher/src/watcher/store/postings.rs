@@ -7,6 +7,11 @@
 
 use std::collections::HashMap;
 
+use quorate_chain_access::{
+    changes::{BalanceChange, Cause},
+    directory::Directory,
+    movement::{Block, Movement},
+};
 use quorate_policy::chain::Chain;
 use quorate_proto::books::{RowKind, SignedAmount};
 use serde::{Deserialize, Serialize};
@@ -18,11 +23,6 @@ use super::{
     ledger::LedgerBlock,
     row_ids::{self, ChangeIds},
     screening,
-};
-use crate::chains::{
-    changes::{BalanceChange, Cause},
-    directory::Directory,
-    movement::{Block, Movement},
 };
 
 /// A balance change with its row's id. It names no block, so that it stays the same in a reorg.

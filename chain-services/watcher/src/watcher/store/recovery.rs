@@ -4,6 +4,7 @@
 //! seen wallet keys, and each chain's *progress*: the block through which its rows are complete.
 //! The *ledger*, the branch whose blocks are booked, resumes after that block.
 
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::Chain;
 use quorate_proto::books::{BooksPage, ChainProgress, KeyPin, Row, RowKind};
 
@@ -15,7 +16,6 @@ use super::{
     ledger::{self, LedgerBlock},
     named, pages, passes, query_values, retries,
 };
-use crate::programs::journal::storage;
 
 /// A page from the coordinator whose signature is verified.
 #[derive(Debug)]

@@ -4,6 +4,8 @@
 //! *exact* one covers all of it. A *partial* one leaves a part open, such as a Solana blockhash, so
 //! several outflows can match; only the one that *claims* the request is explained by it.
 
+use quorate_chain_access::driver::Digest;
+
 use super::{
     NO_VALUES, Stored, Tx,
     claims::{self, RequestAvailability},
@@ -11,7 +13,6 @@ use super::{
     outflows::Outflow,
     query_all, query_value, unsigned,
 };
-use crate::chains::driver::Digest;
 
 /// A request in the index.
 #[derive(Clone, Debug)]

@@ -1,10 +1,10 @@
 //! The schedule of new searches for the causes of unexplained rows.
 
+use quorate_chain_common::database::integer;
 use quorate_policy::chain::Chain;
 use quorate_proto::books::Row;
 
 use super::{Stored, Tx, entries, execute, named, query_one, query_value, unsigned};
-use crate::programs::journal::integer;
 
 /// The pause before an unexplained row's first new search. It grows fourfold with each.
 const FIRST_RETRY_MS: u64 = 600_000;

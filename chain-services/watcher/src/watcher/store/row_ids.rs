@@ -5,15 +5,13 @@
 
 use std::collections::HashMap;
 
+use quorate_chain_access::{changes::BalanceChange, driver::Digest, movement::fingerprint};
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::{Address, Chain};
 use quorate_proto::books::RowKind;
 use sha2::{Digest as _, Sha256};
 
 use super::{Stored, holdings::Holding};
-use crate::{
-    chains::{changes::BalanceChange, driver::Digest, movement::fingerprint},
-    programs::journal::storage,
-};
 
 fn of_text(chain: Chain, text: &str) -> String {
     hex::encode(fingerprint(chain, text.as_bytes()))
@@ -106,11 +104,11 @@ impl ChangeIds {
 
 #[cfg(test)]
 mod tests {
+    use quorate_chain_access::changes::Cause;
     use quorate_policy::chain::Asset;
     use quorate_proto::books::SignedAmount;
 
     use super::*;
-    use crate::chains::changes::Cause;
 
     /// The expected values are from Python's `hashlib`.
     #[test]

@@ -5,6 +5,7 @@
 //! and last characters, as a known recipient. Somebody may later copy it from the history by
 //! mistake.
 
+use quorate_chain_access::directory::Directory;
 use quorate_policy::{
     chain::{Address, Chain},
     document::Document,
@@ -13,7 +14,6 @@ use quorate_policy::{
 use quorate_proto::books::Row;
 
 use super::{Stored, Tx, execute, named, query_values};
-use crate::chains::directory::Directory;
 
 /// The findings about the senders of a deposit.
 pub(crate) struct Screening<'a> {

@@ -1,5 +1,7 @@
 //! Runs SQL statements with named parameters. Prepared statements are cached by their text.
 
+use quorate_chain_access::driver::Digest;
+use quorate_chain_common::database::integer;
 use quorate_policy::chain::Chain;
 use rusqlite::{
     CachedStatement, OptionalExtension as _, Row, ToSql,
@@ -7,7 +9,6 @@ use rusqlite::{
 };
 
 use super::{MovementState, Stored, Tx};
-use crate::{chains::driver::Digest, programs::journal::integer};
 
 /// A value that a parameter can have. Unlike [`ToSql`], it covers chains, `u64` and `usize`.
 pub(super) trait SqlValue {
@@ -80,7 +81,7 @@ pub(super) const NO_VALUES: NamedValues<'static> = NamedValues { pairs: &[] };
 /// `:chain`, and 7 to `:height`.
 macro_rules! named {
     ($($name:ident $(= $value:expr)?),+ $(,)?) => {
-        $crate::programs::watcher::store::NamedValues {
+        $crate::watcher::store::NamedValues {
             pairs: &[$((concat!(":", stringify!($name)), &named!(@value $name $(= $value)?))),+],
         }
     };

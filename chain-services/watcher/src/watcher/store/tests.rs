@@ -2,6 +2,11 @@ mod books;
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use quorate_chain_access::{
+    bitcoin::WatchedCoin,
+    directory::Directory,
+    movement::{Block, FinalityBasis, Head, MovementKind},
+};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain},
@@ -15,11 +20,6 @@ use super::{
     outflows::Finding,
     request_index::IndexedRequest,
     *,
-};
-use crate::chains::{
-    bitcoin::WatchedCoin,
-    directory::Directory,
-    movement::{Block, FinalityBasis, Head, MovementKind},
 };
 
 const CHAIN: Chain = Chain::Ethereum(1);

@@ -7,6 +7,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use quorate_chain_access::{directory::Directory, driver::Digest, movement::MovementKind};
 use quorate_policy::{
     chain::{Asset, Chain, Family},
     wallet_selector::{WalletSelector, wallet_id},
@@ -16,7 +17,6 @@ use quorate_proto::books::{OWN_PAYMENT_MARK, Row, RowKind};
 use super::{
     MovementState, Stored, Tx, decode_movement, entries::UNSIGNED, named, query_all, query_value,
 };
-use crate::chains::{directory::Directory, driver::Digest, movement::MovementKind};
 
 /// The watcher's findings about the movements of one transaction.
 #[derive(Default)]

@@ -9,6 +9,8 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use quorate_chain_access::{directory::Directory, movement::Block};
+use quorate_chain_common::database::storage;
 use quorate_policy::chain::Chain;
 use serde::{Deserialize, Serialize};
 
@@ -18,10 +20,6 @@ use super::{
     named,
     postings::Posting,
     query_all, query_one, query_value, unsigned,
-};
-use crate::{
-    chains::{directory::Directory, movement::Block},
-    programs::journal::storage,
 };
 
 /// The span of final blocks after which a vote that honest endpoints may have split is closed.

@@ -7,7 +7,7 @@ use std::{
 
 use quorate_host::settings::{ConfigError, read_text};
 use quorate_policy::cluster::ClusterFile;
-use quorate_relayer::Config as RelayerConfig;
+use quorate_chain_common::settings::Config as RelayerConfig;
 use zeroize::Zeroizing;
 
 use super::{SOURCE_FILE, settings};

@@ -1,7 +1,7 @@
 //! The changes and mentions of a block.
 
 use super::*;
-use crate::chains::{changes::describe, evm::test_node::scripted_endpoint};
+use crate::{changes::describe, evm::test_node::scripted_endpoint};
 
 const CHILD: Address = Address::repeat_byte(3);
 

@@ -1,7 +1,7 @@
 //! Blocks with one malformed transaction or receipt before a sound deposit.
 
 use super::*;
-use crate::chains::evm::test_node::scripted_endpoint;
+use crate::evm::test_node::scripted_endpoint;
 
 const ODD: B256 = B256::repeat_byte(12);
 
@@ -124,6 +124,6 @@ async fn a_missing_transaction_or_receipt_is_a_fault_of_the_endpoint() {
 async fn the_relayer_finds_a_transaction_beside_a_malformed_one() {
     let block = json!({"transactions": [null, {"hash": ODD}, payment(OWN, PAYER)["tx"]]});
     let (endpoint, _) = scripted_endpoint(move |_, _| block.clone());
-    let found = crate::chains::evm::chain::transactions(&endpoint, 9).await.unwrap();
+    let found = crate::evm::chain::transactions(&endpoint, 9).await.unwrap();
     assert_eq!(Vec::from_iter(found.iter().map(|tx| tx.from)), [OWN]);
 }

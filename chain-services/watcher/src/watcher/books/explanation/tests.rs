@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use quorate_chain_access::movement::{Block, FinalityBasis, Head, Movement, MovementKind};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Chain},
@@ -7,14 +8,11 @@ use quorate_policy::{
 };
 
 use super::*;
-use crate::{
-    chains::movement::{Block, FinalityBasis, Head, Movement, MovementKind},
-    programs::watcher::store::{
-        self, MovementState, blocks,
-        followers::{self, FollowerContext},
-        outbox,
-        outflows::{self, Finding},
-    },
+use crate::watcher::store::{
+    self, MovementState, blocks,
+    followers::{self, FollowerContext},
+    outbox,
+    outflows::{self, Finding},
 };
 
 const CHAIN: Chain = Chain::Ethereum(1);

@@ -3,19 +3,17 @@
 mod own_payments;
 
 use bitcoin::constants::COINBASE_MATURITY;
+use quorate_chain_access::{
+    changes::{BalanceChange, Cause},
+    unreadable::UnreadableTransaction,
+};
 use quorate_proto::books::{BooksPage, PageHash, Row, RowKind, SignedAmount};
 use rusqlite::Connection;
 
 use super::*;
-use crate::{
-    chains::{
-        changes::{BalanceChange, Cause},
-        unreadable::UnreadableTransaction,
-    },
-    programs::watcher::store::{
-        breaches::DepositBlock, checks::DueHoldings, entries::EntryState, holdings::Holding,
-        ledger::HeightRange, postings::PostingSource, recovery::RecoveredPage,
-    },
+use crate::watcher::store::{
+    breaches::DepositBlock, checks::DueHoldings, entries::EntryState, holdings::Holding,
+    ledger::HeightRange, postings::PostingSource, recovery::RecoveredPage,
 };
 
 const CUSTOMER: Address = Address::Ethereum([9; 20]);

@@ -1,7 +1,8 @@
 //! Transfers from a watched address to a deposit address: payments, gas and thefts.
 
+use quorate_chain_access::changes::ChangeLog;
+
 use super::*;
-use crate::chains::changes::ChangeLog;
 
 const OTHER_CHILD: Address = Address::Ethereum([8; 20]);
 const REQUEST: [u8; 32] = [4; 32];
