@@ -30,6 +30,7 @@ mod journal;
 mod observer;
 mod relayer;
 mod rpc_endpoint;
+pub mod sweeper;
 
 #[cfg(any(test, feature = "fuzzing"))]
 pub use crate::rpc_endpoint::fuzzing::fuzz_calls;

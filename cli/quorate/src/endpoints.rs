@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use quorate_chain_access::access::{ChainAccess, ChainError};
 use quorate_chain_common::settings::examine_endpoints;
 use quorate_node_cli::config::ConfigFile;
 use quorate_policy::chain::Chain;
-use quorate_chain_access::access::{ChainAccess, ChainError};
 
 use crate::{
     args::endpoints::EndpointArgs,

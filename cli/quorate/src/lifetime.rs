@@ -21,6 +21,11 @@ pub(crate) fn parse(text: &str) -> Result<u64, String> {
     seconds.ok_or_else(|| format!("expected a number of seconds from 1 to {most}, or {AUTO}"))
 }
 
+/// Takes the value from [`parse`], and returns the lifetime that it states.
+pub(crate) const fn stated(valid_for: u64) -> Option<Duration> {
+    if valid_for == UNSTATED { None } else { Some(Duration::from_secs(valid_for)) }
+}
+
 /// The source of the lifetimes of a command's requests.
 #[derive(Debug)]
 pub(crate) enum Lifetime {

@@ -5,28 +5,30 @@
 
 use std::time::Duration;
 
+use quorate_chain_access::tokens::covers;
 use quorate_client::{
     Transfer,
     transfer::{quotes::default_fee_cap, sweeps::written_amount},
 };
-use quorate_node_cli::clock::now_ms;
+use quorate_clock::wall_ms;
 use quorate_policy::{
     amount::Amount,
-    chain::{Address, Asset},
+    chain::{Address, Asset, Kind, implementation},
+    document::{Destinations, Effect, Rule},
     id::MachineId,
 };
 
 use super::{
+    SweepError,
     keys::{NextKey, base_key, is_open, next_key},
     pass::Pass,
     spending::list_all,
-    summary::Summary,
+    summary::{Summary, SweepKind},
     targets::SweepTarget,
 };
-use crate::{fail::Fail, verbs::policy::change::grants};
 
 /// The part of the ceiling that a move leaves, so that the next deposit does not cause another.
-const KEPT: (u64, u64) = (3, 4);
+const KEPT_QUARTERS: u64 = 3;
 /// The default lifetime of a move.
 const LIFETIME: Duration = Duration::from_secs(6 * 60 * 60);
 const HOUR_MS: u64 = 3_600_000;
@@ -34,7 +36,10 @@ const HOUR_MS: u64 = 3_600_000;
 /// Returns the amount to move from a balance, of which open transfers will pay `owed`.
 fn excess(balance: Amount, owed: Amount, ceiling: Amount) -> Option<Amount> {
     let free = balance.saturating_sub(owed);
-    (free > ceiling).then_some(free.saturating_sub(ceiling.scaled_floor(KEPT.0, KEPT.1)?))
+    if free <= ceiling {
+        return None;
+    }
+    Some(free.saturating_sub(ceiling.scaled_floor(KEPT_QUARTERS, 4)?))
 }
 
 impl Pass {
@@ -43,15 +48,17 @@ impl Pass {
         &self,
         target: &SweepTarget,
         summary: &mut Summary,
-    ) -> Result<(), Fail> {
-        let (wallet, asset) = (target.wallet_id(), target.asset);
+    ) -> Result<(), SweepError> {
+        let wallet = target.wallet_id();
+        let asset = target.asset;
         let vault = self.vault_of(target)?;
 
         // These come before the balance, so that a payment in between is never left out of both.
         let mut owed = Amount::ZERO;
         for status in list_all(&self.client, wallet, "open").await? {
             if is_open(&status) && status.wallet == wallet && status.asset == asset.to_string() {
-                owed = owed.saturating_add(Amount::parse(&status.amount).map_err(Fail::invalid)?);
+                owed = owed
+                    .saturating_add(Amount::parse(&status.amount).map_err(SweepError::invalid)?);
             }
         }
         let quote = self.quote(wallet, asset).await?;
@@ -65,7 +72,7 @@ impl Pass {
         }
 
         // Two sweepers that see one balance make one move. A later, equal balance has another hour.
-        let now_ms = now_ms()?;
+        let now_ms = wall_ms().map_err(SweepError::Clock)?;
         let seen = format!("ceiling/{}/{}", quote.balance, now_ms / HOUR_MS);
         let base = base_key(wallet, &asset.to_string(), &seen, now_ms);
         let key = match next_key(&self.client, &self.initiator.id, &base, now_ms).await? {
@@ -78,25 +85,50 @@ impl Pass {
 
         let text = written_amount(&self.policy, target.wallet.chain, asset, amount);
         let mut transfer = Transfer::new(wallet, text, vault.to_string(), key, &self.initiator.id);
-        transfer.lifetime = self.lifetime.of(LIFETIME, wallet, &self.initiator.id);
-        let mut sweep = self.submit(target, &transfer, amount, 0).await?;
-        sweep.vault = Some(vault);
-        summary.add(sweep);
+        transfer.lifetime = self.lifetime_of(wallet, LIFETIME);
+        let sweep = self.submit(target, &transfer, amount, SweepKind::VaultMove(vault)).await?;
+        summary.sweeps.push(sweep);
         Ok(())
     }
 
     /// Returns the vault to which a rule lets this sweeper move the target's asset.
-    fn vault_of(&self, target: &SweepTarget) -> Result<Address, Fail> {
-        let (wallet, id) = (&target.wallet, &self.initiator.id);
-        let sweeper = MachineId::parse(id).map_err(Fail::invalid)?;
-        let mut moves = grants::vault_moves(&self.policy, wallet, &sweeper);
-        let found = moves.find(|(rule, _)| grants::moves(rule, wallet, target.asset));
-        found.map(|(_, vault)| vault).ok_or_else(|| {
-            Fail::invalid(format_args!(
+    fn vault_of(&self, target: &SweepTarget) -> Result<Address, SweepError> {
+        let id = &self.initiator.id;
+        let sweeper = MachineId::parse(id).map_err(SweepError::invalid)?;
+        let found =
+            self.policy.rules().iter().find_map(|rule| allowed_vault(rule, &sweeper, target));
+        found.ok_or_else(|| {
+            SweepError::Invalid(format!(
                 "no rule lets {id} move this asset to a vault; add the sweeper again with `quorate relayer add`"
             ))
         })
     }
+}
+
+/// Returns the vault of a rule that lets the sweeper pay the target's asset to it, and to nobody
+/// else.
+fn allowed_vault(rule: &Rule, sweeper: &MachineId, target: &SweepTarget) -> Option<Address> {
+    let SweepTarget { wallet, asset, .. } = target;
+    let matches = &rule.matches;
+    let Destinations::Addresses(recipients) = &matches.to else { return None };
+    let vault = *recipients.first()?;
+
+    let pays_only_vault = recipients.len() == 1 && wallet.vaults.contains(&vault);
+    let names_sweeper =
+        matches.initiators.iter().flatten().any(|id| id.as_str() == sweeper.as_str());
+    let allows_wallet = rule.effect == Effect::Allow
+        && covers(rule, wallet)
+        && implementation(wallet.chain.family()).decodes_effects();
+    let allows_asset = matches.assets.as_ref().is_none_or(|assets| assets.contains(asset));
+    let allows_kind = wallet.kinds.iter().any(|kind| {
+        kind.moves(asset)
+            && !matches!(kind, Kind::Message | Kind::TypedData)
+            && (*kind == Kind::ContractCall) == matches.selectors.is_specified()
+            && matches.kinds.as_ref().is_none_or(|kinds| kinds.contains(kind))
+    });
+
+    (pays_only_vault && names_sweeper && allows_wallet && allows_asset && allows_kind)
+        .then_some(vault)
 }
 
 #[cfg(test)]

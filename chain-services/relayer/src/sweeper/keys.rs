@@ -6,9 +6,9 @@
 //! paying.
 
 use quorate_client::{Client, Error, Fix, TransferState, TransferStatus};
+use sha2::{Digest as _, Sha256};
 
 use super::summary::SkipReason;
-use crate::payouts::derived_key;
 
 const DAY_MS: u64 = 86_400_000;
 /// The most tries with one base. Their pauses add up to most of a day.
@@ -22,10 +22,15 @@ pub(super) enum NextKey {
     Skip(SkipReason),
 }
 
-/// Returns today's base for an asset. `rows` has the id of each swept address's latest row.
+/// Returns today's base for an asset. `rows` has the id of each swept address's latest row. Later
+/// releases must derive the same, or an upgrade repeats the day's sweeps.
 pub(super) fn base_key(account: &str, asset: &str, rows: &str, now_ms: u64) -> String {
-    let day = now_ms / DAY_MS;
-    derived_key("sweep", &[account, asset, rows, &day.to_string()])
+    let day = (now_ms / DAY_MS).to_string();
+    let mut hash = Sha256::new();
+    for field in [account, asset, rows, &day] {
+        hash.update(Sha256::digest(field));
+    }
+    format!("sweep/{:.32}", hex::encode(hash.finalize()))
 }
 
 /// Returns the first unused key with this base, or the reason against another sweep.
@@ -81,6 +86,7 @@ mod tests {
     #[test]
     fn a_key_changes_with_the_address_the_asset_the_row_and_the_day_only() {
         let first = base_key("deposits/7", "native", "row", 0);
+        assert_eq!(first, "sweep/a4d6180990c882c53d28b9fac29a55f8");
         assert_eq!(first, base_key("deposits/7", "native", "row", DAY_MS - 1));
         for other in [
             base_key("deposits/8", "native", "row", 0),

@@ -8,10 +8,12 @@
 //! awaits its sweep. Its coins pay the gas for that, so they stay. They do not wait for a *stuck*
 //! token, whose sweep cannot be sent.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use quorate_chain_common::initiator::Initiator;
 use quorate_client::{
-    Client,
+    Client, Error,
+    delays::Delays,
     transfer::{
         funded::{FundedAddress, funded_addresses},
         sweeps::MAX_CONSOLIDATED_COINS,
@@ -21,15 +23,15 @@ use quorate_policy::{
     chain::{Asset, Chain},
     document::Document,
 };
+use quorate_proto::v1::WalletTotalsQuery;
 
 use super::{
-    Initiator,
+    SweepError,
     spending::{DepositHolding, UnbookedSpending},
     submit::BATCH_SIZE,
     summary::{SkipReason, Summary},
     targets::{SweepTarget, SweptWallet},
 };
-use crate::{fail::Fail, lifetime::Lifetime, verbs::transfer::balances::wallet_totals};
 
 /// The slots of a wallet. On Bitcoin, the size of one transaction is the limit instead.
 const MAX_OPEN: usize = 500;
@@ -41,6 +43,22 @@ pub(super) struct Pass {
     pub(super) initiator: Arc<Initiator>,
     pub(super) lifetime: Lifetime,
     pub(super) is_dry_run: bool,
+}
+
+/// The source of the lifetimes of a pass's transfers.
+pub(super) enum Lifetime {
+    Stated(Duration),
+    /// Each has its default lifetime, and outlasts these delays too.
+    Default(Delays),
+}
+
+impl Lifetime {
+    pub(super) async fn new(client: &Client, stated: Option<Duration>) -> Result<Self, Error> {
+        match stated {
+            Some(lifetime) => Ok(Self::Stated(lifetime)),
+            None => Ok(Self::Default(Delays::fetch(client).await?)),
+        }
+    }
 }
 
 /// The state of a pass in one wallet.
@@ -59,18 +77,24 @@ struct AddressSelection {
 }
 
 impl Pass {
+    /// Returns the lifetime of a transfer from an account.
+    pub(super) fn lifetime_of(&self, account: &str, default: Duration) -> Duration {
+        match &self.lifetime {
+            Lifetime::Stated(lifetime) => *lifetime,
+            Lifetime::Default(delays) => delays.extend(default, account, &self.initiator.id),
+        }
+    }
+
     /// Sweeps each target of a wallet.
     pub(super) async fn sweep_wallet(
         self: &Arc<Self>,
         swept: &SweptWallet,
         summary: &mut Summary,
-    ) -> Result<(), Fail> {
+    ) -> Result<(), SweepError> {
         let SweptWallet { wallet, targets } = swept;
         let id = wallet.id.as_str();
-        let totals = wallet_totals(&self.client, id).await?;
-        let chain = wallet.chain.to_string();
-        if !totals.iter().any(|total| total.chain == chain) {
-            summary.add_wallet_without_rows(id);
+        if !self.has_rows(id, wallet.chain).await? {
+            summary.wallets_without_rows.push(id.to_owned());
             return Ok(());
         }
 
@@ -96,8 +120,8 @@ impl Pass {
             // A token without a quote may be broken, so its holders are not noted.
             let quote = match self.quote(id, target.asset).await {
                 Ok(quote) => quote,
-                Err(fail) => {
-                    summary.add_failure(id, fail);
+                Err(error) => {
+                    summary.add_failure(id, error);
                     continue;
                 }
             };
@@ -114,6 +138,14 @@ impl Pass {
         Ok(())
     }
 
+    /// Returns whether the books have an entry of a wallet on its chain.
+    async fn has_rows(&self, wallet: &str, chain: Chain) -> Result<bool, Error> {
+        let mut books = self.client.books_api();
+        let call = books.list_wallet_totals(WalletTotalsQuery { wallet: wallet.to_owned() });
+        let answer = self.client.with_extended_timeout(Duration::ZERO, call).await?;
+        Ok(answer.totals.iter().any(|total| total.chain == chain.to_string()))
+    }
+
     /// Selects the highest balances of a target that are due, and notes the others as skipped.
     async fn select_addresses(
         &self,
@@ -121,7 +153,7 @@ impl Pass {
         slots: usize,
         progress: &WalletProgress,
         summary: &mut Summary,
-    ) -> Result<AddressSelection, Fail> {
+    ) -> Result<AddressSelection, SweepError> {
         let wallet = target.wallet_id();
         let asset = target.asset;
         // Stuck sweeps use up the slots of their own token only.

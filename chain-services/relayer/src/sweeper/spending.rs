@@ -12,14 +12,10 @@ use quorate_client::{
 };
 use quorate_policy::{chain::Asset, wallet_selector::WalletSelector};
 
-use super::keys::is_open;
-use crate::{
-    fail::{Exit, Fail},
-    verbs::transfer::read_pages,
-};
+use super::{SweepError, keys::is_open};
 
 /// The most open transfers of a wallet that is swept, and the most unbooked final ones.
-const MAX_LISTED: u32 = 20_000;
+pub(super) const MAX_LISTED: u32 = 20_000;
 
 /// The problems that a transfer has with its own token, and that keep it from being signed.
 const TOKEN_PROBLEMS: [&str; 3] = ["would_revert", "no_funds", "fee_above_cap"];
@@ -47,7 +43,11 @@ pub(super) struct UnbookedSpending {
 
 impl UnbookedSpending {
     /// Reads the spending of a wallet. `initiator` is the sweeper's id in the policy.
-    pub(super) async fn read(client: &Client, wallet: &str, initiator: &str) -> Result<Self, Fail> {
+    pub(super) async fn read(
+        client: &Client,
+        wallet: &str,
+        initiator: &str,
+    ) -> Result<Self, SweepError> {
         // The open transfers come first, so that none is missed by becoming final in between.
         let mut spending = Self::default();
         for status in &list_all(client, wallet, "open").await? {
@@ -96,22 +96,25 @@ impl UnbookedSpending {
 pub(super) async fn list_all(
     client: &Client,
     wallet: &str,
-    state: &str,
-) -> Result<Vec<TransferStatus>, Fail> {
+    state: &'static str,
+) -> Result<Vec<TransferStatus>, SweepError> {
     let mut query = TransferQuery::default();
     query.state = state.to_owned();
     query.wallet = wallet.to_owned();
     query.limit = MAX_LISTED;
 
-    let (transfers, next_page) = read_pages(client, query).await?;
-    if !next_page.is_empty() {
-        let message = format!(
-            "the wallet has more than {MAX_LISTED} {state} transfers; \
-             check that the relayer and the watcher are running, and sweep again later"
-        );
-        return Err(Fail::new(Exit::Unavailable, message));
+    let mut transfers = Vec::new();
+    while query.limit > 0 {
+        let page = client.list_transfers(&query).await?;
+        let count = u32::try_from(page.transfers.len()).unwrap_or(u32::MAX);
+        transfers.extend(page.transfers);
+        if page.next.is_empty() {
+            return Ok(transfers);
+        }
+        query.limit = query.limit.saturating_sub(count);
+        query.page = page.next;
     }
-    Ok(transfers)
+    Err(SweepError::TooManyTransfers(state))
 }
 
 /// Returns the deposit address that sends a transfer; `None` for the main address.

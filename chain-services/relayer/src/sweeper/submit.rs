@@ -21,17 +21,17 @@ use quorate_client::{
         sweeps::{consolidation_key, written_amount},
     },
 };
-use quorate_node_cli::clock::now_ms;
+use quorate_clock::wall_ms;
 use quorate_policy::{amount::Amount, chain::Asset};
 use tokio::task::JoinSet;
 
 use super::{
+    SweepError,
     keys::{NextKey, base_key, next_key},
     pass::Pass,
-    summary::{SkipReason, Summary, Sweep},
+    summary::{SkipReason, Summary, Sweep, SweepKind},
     targets::SweepTarget,
 };
-use crate::fail::Fail;
 
 /// The number of sweeps that are prepared at once.
 pub(super) const BATCH_SIZE: usize = 16;
@@ -71,7 +71,7 @@ impl SweepTally {
 enum SweepOutcome {
     Submitted(Box<Sweep>),
     Skipped(SkipReason),
-    Failed(Fail),
+    Failed(SweepError),
 }
 
 impl SweepOutcome {
@@ -108,7 +108,7 @@ impl SweepTerms {
 
 impl Pass {
     /// Waits for a new quote for sending an asset from a main or deposit address.
-    pub(super) async fn quote(&self, account: &str, asset: Asset) -> Result<Quote, Fail> {
+    pub(super) async fn quote(&self, account: &str, asset: Asset) -> Result<Quote, SweepError> {
         Ok(new_quote(&self.client, account, asset, QUOTE_WAIT).await?)
     }
 
@@ -144,9 +144,11 @@ impl Pass {
             for (child, outcome) in outcomes {
                 tally.count(child, &outcome);
                 match outcome {
-                    SweepOutcome::Submitted(sweep) => summary.add(*sweep),
+                    SweepOutcome::Submitted(sweep) => summary.sweeps.push(*sweep),
                     SweepOutcome::Skipped(reason) => summary.skip(reason, wallet, child),
-                    SweepOutcome::Failed(fail) => summary.add_failure(&target.account(child), fail),
+                    SweepOutcome::Failed(error) => {
+                        summary.add_failure(&target.account(child), error)
+                    }
                 }
             }
         }
@@ -176,9 +178,9 @@ impl Pass {
         &self,
         target: &SweepTarget,
         address: &FundedAddress,
-    ) -> Result<SweepOutcome, Fail> {
+    ) -> Result<SweepOutcome, SweepError> {
         let account = target.account(address.child);
-        let now_ms = now_ms()?;
+        let now_ms = wall_ms().map_err(SweepError::Clock)?;
         let base = base_key(&account, &target.asset.to_string(), &address.latest_row, now_ms);
         let key = match next_key(&self.client, &self.initiator.id, &base, now_ms).await? {
             NextKey::Unused(key) => key,
@@ -197,8 +199,7 @@ impl Pass {
         };
 
         let transfer = self.transfer(target, &account, terms, key, LIFETIME).await?;
-        let address_count = 1;
-        let sweep = self.submit(target, &transfer, terms.amount, address_count).await?;
+        let sweep = self.submit(target, &transfer, terms.amount, SweepKind::Address).await?;
         Ok(SweepOutcome::Submitted(Box::new(sweep)))
     }
 
@@ -209,7 +210,7 @@ impl Pass {
         addresses: &[FundedAddress],
         quote: Quote,
         summary: &mut Summary,
-    ) -> Result<(), Fail> {
+    ) -> Result<(), SweepError> {
         let wallet = target.wallet_id();
         // An address is worth adding if it holds more than a sweep of it alone may cost.
         let fee_cap_of_one = quote.fee_cap(&target.wallet, 1);
@@ -246,8 +247,8 @@ impl Pass {
         let mut transfer =
             self.transfer(target, wallet, terms, key, CONSOLIDATION_LIFETIME).await?;
         transfer.note = CONSOLIDATION_NOTE.to_owned();
-        let sweep = self.submit(target, &transfer, total, worthwhile.len()).await?;
-        summary.add(sweep);
+        let kind = SweepKind::Consolidation(worthwhile.len());
+        summary.sweeps.push(self.submit(target, &transfer, total, kind).await?);
         Ok(())
     }
 
@@ -255,8 +256,8 @@ impl Pass {
         &self,
         target: &SweepTarget,
         addresses: &[FundedAddress],
-    ) -> Result<NextKey, Fail> {
-        let now_ms = now_ms()?;
+    ) -> Result<NextKey, SweepError> {
+        let now_ms = wall_ms().map_err(SweepError::Clock)?;
         let rows: Vec<&str> = addresses.iter().map(|address| address.latest_row.as_str()).collect();
         let name = base_key(target.wallet_id(), &target.asset.to_string(), &rows.join(","), now_ms);
         // The relayer reads the threshold from the key, to choose the coins.
@@ -272,24 +273,24 @@ impl Pass {
         terms: SweepTerms,
         key: String,
         default_lifetime: Duration,
-    ) -> Result<Transfer, Fail> {
+    ) -> Result<Transfer, SweepError> {
         let main = self.client.wallet(target.wallet_id()).await?;
         let amount = written_amount(&self.policy, target.wallet.chain, target.asset, terms.amount);
 
         let mut transfer = Transfer::new(account, amount, main.address, key, &self.initiator.id);
         transfer.fee_cap = terms.fee_cap.to_string();
-        transfer.lifetime = self.lifetime.of(default_lifetime, account, &self.initiator.id);
+        transfer.lifetime = self.lifetime_of(account, default_lifetime);
         Ok(transfer)
     }
 
-    /// Sends a transfer that sweeps an amount from a number of addresses, unless this is a dry run.
+    /// Sends a transfer that moves an amount, unless this is a dry run.
     pub(super) async fn submit(
         &self,
         target: &SweepTarget,
         transfer: &Transfer,
         amount: Amount,
-        address_count: usize,
-    ) -> Result<Sweep, Fail> {
+        kind: SweepKind,
+    ) -> Result<Sweep, SweepError> {
         let status = if self.is_dry_run {
             None
         } else {
@@ -297,12 +298,11 @@ impl Pass {
         };
 
         Ok(Sweep {
-            wallet: transfer.wallet.clone(),
+            kind,
+            account: transfer.wallet.clone(),
             asset: target.asset,
             amount,
             amount_text: written_amount(&self.policy, target.wallet.chain, target.asset, amount),
-            address_count,
-            vault: None,
             status,
         })
     }

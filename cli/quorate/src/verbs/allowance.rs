@@ -5,6 +5,8 @@ use std::{
     time::Duration,
 };
 
+use quorate_chain_access::evm::{Allowance, AllowanceList, Allowances};
+use quorate_chain_common::initiator::Initiator;
 use quorate_client::admin::Wallet;
 use quorate_policy::{
     amount::Amount,
@@ -16,8 +18,6 @@ use quorate_policy::{
     pasted::{PastedAddress, trim},
     time::format_utc,
 };
-use quorate_chain_access::evm::{Allowance, AllowanceList, Allowances};
-use quorate_chain_common::initiator::Initiator;
 use quorate_watcher::Revoke as _;
 use serde_json::{Value, json};
 

@@ -6,10 +6,15 @@ pub(super) mod sweeper;
 
 use std::path::Path;
 
+use quorate_chain_access::capabilities::Capability;
+use quorate_chain_common::{
+    check::{self, Check},
+    initiator::Initiator,
+    service::RunError,
+    settings::Config,
+};
 use quorate_node_cli::{args::RunArgs, clock::now_ms, config::ConfigFile, service};
 use quorate_policy::initiator::InitiatorKey;
-use quorate_chain_access::capabilities::Capability;
-use quorate_chain_common::{check::{self, Check}, initiator::Initiator, service::RunError, settings::Config};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
 

@@ -2,6 +2,7 @@
 
 use std::{io, path::Path, time::Duration};
 
+use quorate_chain_common::initiator::Initiator;
 use quorate_client::{Client, RequestId};
 use quorate_policy::{
     amount::Amount,
@@ -14,8 +15,10 @@ use quorate_policy::{
         },
     },
 };
-use quorate_watcher::{ChainReserves, FundedAddresses, PendingSignature, ProofOutcome, RESERVES_STATEMENT, ReserveProof, ReserveReport, is_provable};
-use quorate_chain_common::initiator::Initiator;
+use quorate_watcher::{
+    ChainReserves, FundedAddresses, PendingSignature, ProofOutcome, RESERVES_STATEMENT,
+    ReserveProof, ReserveReport, is_provable,
+};
 use serde_json::{Value, json};
 
 use super::{

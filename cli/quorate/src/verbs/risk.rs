@@ -5,7 +5,10 @@ use std::{path::Path, time::Duration};
 use quorate_client::TransferState;
 use quorate_node_cli::{clock::now_ms, config::ConfigFile, service};
 use quorate_policy::time::format_utc;
-use quorate_risk::{AnomalyRule, FlaggedRequest, RiskGate, RiskGateError, RiskGateSettings, RiskReplay, RiskReplayQuery, RiskRules};
+use quorate_risk::{
+    AnomalyRule, FlaggedRequest, RiskGate, RiskGateError, RiskGateSettings, RiskReplay,
+    RiskReplayQuery, RiskRules,
+};
 use serde_json::{Map, Value, json};
 
 use crate::{

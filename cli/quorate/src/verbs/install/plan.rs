@@ -5,9 +5,9 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
+use quorate_chain_common::settings::Config as RelayerConfig;
 use quorate_host::settings::{ConfigError, read_text};
 use quorate_policy::cluster::ClusterFile;
-use quorate_chain_common::settings::Config as RelayerConfig;
 use zeroize::Zeroizing;
 
 use super::{SOURCE_FILE, settings};

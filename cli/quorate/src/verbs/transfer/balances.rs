@@ -14,10 +14,7 @@ use crate::{
 };
 
 /// Returns the totals of one wallet, or for an empty name of all, according to the books.
-pub(super) async fn wallet_totals(
-    client: &Client,
-    wallet: &str,
-) -> Result<Vec<WalletTotal>, Error> {
+async fn wallet_totals(client: &Client, wallet: &str) -> Result<Vec<WalletTotal>, Error> {
     let mut books = client.books_api();
     let query = WalletTotalsQuery { wallet: wallet.to_owned() };
     Ok(client.with_extended_timeout(Duration::ZERO, books.list_wallet_totals(query)).await?.totals)

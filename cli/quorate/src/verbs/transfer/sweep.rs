@@ -1,122 +1,86 @@
-//! `quorate transfer sweep`: moves deposits to their wallet's main address, and from there what
-//! exceeds a ceiling to a vault.
-//!
-//! A *pass* sweeps every wallet once. It takes the balances from the coordinator's copy of the
-//! books, and the fees from the relayer's *quotes*. Both are unverified, so they choose only which
-//! addresses are swept, and how much: the recipient is derived here, and no fee cap exceeds the
-//! wallet's default.
+//! `quorate transfer sweep`: runs passes of the sweeper, and prints their results.
 
-mod ceilings;
-mod keys;
-mod pass;
-mod spending;
-mod submit;
-mod summary;
-mod targets;
+mod report;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
+use quorate_chain_common::initiator::Initiator;
 use quorate_node_cli::signals::StopSignals;
-use quorate_policy::initiator::InitiatorKey;
+use quorate_relayer::sweeper::{Purpose, RETRY_PAUSE, SweepError, Sweeper, Thresholds};
 use serde_json::json;
 
-use self::{
-    pass::Pass,
-    summary::Summary,
-    targets::{Purpose, SweepThreshold, check_names, read_thresholds, select_wallets},
-};
 use super::{active_policy, open_initiator};
 use crate::{
-    args::transfer::TransferSweepArgs, context::Context, fail::Fail, lifetime::Lifetime,
+    args::transfer::TransferSweepArgs,
+    context::Context,
+    fail::{Exit, Fail},
+    lifetime,
     output::Reply,
 };
 
-/// The longest pause after a pass that could not start.
-const RETRY_PAUSE: Duration = Duration::from_secs(15);
-
-/// The signer of all sweeps.
-struct Initiator {
-    id: String,
-    key: Box<dyn InitiatorKey>,
-}
-
-/// The settings that all passes share.
-struct Sweeper<'a> {
-    context: &'a Context,
-    args: &'a TransferSweepArgs,
-    thresholds: Vec<SweepThreshold>,
-    ceilings: Vec<SweepThreshold>,
-    initiator: Arc<Initiator>,
-}
-
 pub(super) async fn run(context: &Context, args: &TransferSweepArgs) -> Result<Reply, Fail> {
-    let thresholds = read_thresholds(&args.over, Purpose::Sweep)?;
-    let ceilings = read_thresholds(&args.ceiling, Purpose::Ceiling)?;
+    let thresholds = Thresholds::parse(&args.over, Purpose::Sweep)?;
+    let ceilings = Thresholds::parse(&args.ceiling, Purpose::Ceiling)?;
     let (id, key) = open_initiator(context, &args.initiator)?;
-    let initiator = Arc::new(Initiator { id, key });
-    let sweeper = Sweeper { context, args, thresholds, ceilings, initiator };
+    let sweeper = Sweeper {
+        thresholds,
+        ceilings,
+        wallets: args.wallet.clone(),
+        valid_for: lifetime::stated(args.valid_for),
+        is_dry_run: args.dry_run,
+        initiator: Arc::new(Initiator { id, key }),
+    };
 
-    let Some(every) = args.every else { return sweeper.run_pass().await };
+    let Some(every) = args.every else { return run_pass(context, &sweeper).await };
     let interval = Duration::from_millis(every.as_ms());
 
-    // A pass can stop anywhere, because the next one finds its transfers by their idempotency
-    // keys.
     let signals = StopSignals::for_service()?;
     let signal = tokio::select! {
         signal = signals.wait() => signal,
-        never = sweeper.repeat_passes(interval) => match never {},
+        never = repeat_passes(context, &sweeper, interval) => match never {},
     };
     Ok(Reply::new(format!("stopped by {signal}"), json!({"stopped_by": signal})))
 }
 
-impl Sweeper<'_> {
-    /// Runs one pass after another, and prints the result of each.
-    async fn repeat_passes(&self, interval: Duration) -> Infallible {
-        loop {
-            let result = self.run_pass().await;
-            let pause = if result.is_ok() { interval } else { interval.min(RETRY_PAUSE) };
-            let _exit_code = self.context.output.finish(result.map_err(Into::into));
-            tokio::time::sleep(pause).await;
-        }
+/// Runs one pass after another, and prints the result of each.
+async fn repeat_passes(context: &Context, sweeper: &Sweeper, interval: Duration) -> Infallible {
+    loop {
+        let result = run_pass(context, sweeper).await;
+        let pause = if result.is_ok() { interval } else { interval.min(RETRY_PAUSE) };
+        let _exit_code = context.output.finish(result.map_err(Into::into));
+        tokio::time::sleep(pause).await;
     }
+}
 
-    /// Sweeps all wallets once, under the policy that is active now.
-    async fn run_pass(&self) -> Result<Reply, Fail> {
-        let client = self.context.connect("client").await?;
-        let policy = active_policy(&client).await?;
-        let names = &self.args.wallet;
-        let all = self.thresholds.iter().chain(&self.ceilings);
-        check_names(&policy, names, &Vec::from_iter(all.map(SweepThreshold::purpose)))?;
-        let wallets = select_wallets(&policy, names, &self.thresholds)?;
-        let capped = select_wallets(&policy, names, &self.ceilings);
-        let lifetime = Lifetime::new(&client, self.args.valid_for).await?;
-        let pass = Arc::new(Pass {
-            client,
-            policy,
-            initiator: Arc::clone(&self.initiator),
-            lifetime,
-            is_dry_run: self.args.dry_run,
-        });
+async fn run_pass(context: &Context, sweeper: &Sweeper) -> Result<Reply, Fail> {
+    let client = context.connect("client").await?;
+    let policy = active_policy(&client).await?;
+    let summary = sweeper.run_pass(client, policy).await?;
+    Ok(report::reply(summary, sweeper.is_dry_run))
+}
 
-        let mut summary = Summary::default();
-        for swept in &wallets {
-            // One wallet's failure must not hold up the others.
-            if let Err(fail) = pass.sweep_wallet(swept, &mut summary).await {
-                summary.add_failure(swept.wallet.id.as_str(), fail);
+impl From<SweepError> for Fail {
+    fn from(error: SweepError) -> Self {
+        match error {
+            SweepError::MalformedThreshold { purpose, .. } => {
+                let flag = purpose.flag();
+                Self::new(Exit::Usage, error).hint(format_args!(
+                    "give one amount for each asset, such as {flag} \"0.05 ETH\" {flag} \"100 USDC\""
+                ))
             }
-        }
-        // Sweeps go on if the last vault has been removed.
-        match capped {
-            Ok(capped) => {
-                for target in capped.iter().flat_map(|wallet| &wallet.targets) {
-                    if let Err(fail) = pass.keep_below(target, &mut summary).await {
-                        summary.add_failure(target.wallet_id(), fail);
-                    }
-                }
+            SweepError::NoWallet { purpose: Purpose::Sweep, .. } => Self::invalid(error)
+                .hint("check its `children`, and the `wallets` of the [[relayer]]"),
+            SweepError::NoWallet { purpose: Purpose::Ceiling, .. } => {
+                Self::invalid(error).hint("name one with `quorate wallet vault add`")
             }
-            Err(fail) if wallets.is_empty() => return Err(fail),
-            Err(fail) => summary.add_failure("--ceiling", fail),
+            SweepError::UnknownAsset { purpose, .. } => Self::invalid(error).hint(format_args!(
+                "check {} and --wallet, or name the token with `quorate wallet asset add`",
+                purpose.flag()
+            )),
+            SweepError::Invalid(message) => Self::invalid(message),
+            SweepError::TooManyTransfers(_) => Self::new(Exit::Unavailable, error),
+            SweepError::Clock(fault) => Self::failed(fault).hint("set the clock of this machine"),
+            SweepError::Cluster(error) => error.into(),
         }
-        Ok(summary.reply(self.args.dry_run))
     }
 }
