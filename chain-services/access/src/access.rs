@@ -1,6 +1,6 @@
 //! The RPC endpoints of a command that reads chains without a relayer.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_policy::chain::Chain;
 
@@ -45,15 +45,17 @@ impl ChainAccess {
     /// # Errors
     /// A URL is invalid.
     pub fn from_urls(urls: &[(Chain, String)]) -> Result<Self, ChainError> {
-        let mut chains: Vec<Chain> = urls.iter().map(|(chain, _)| *chain).collect();
-        chains.sort_unstable();
-        chains.dedup();
-        let settings = |chain: Chain| {
-            let own = urls.iter().filter(|it| it.0 == chain).map(|(_, url)| url.clone());
-            let rpc = RpcSettings::from_urls(&Vec::from_iter(own)).map_err(ChainError::Invalid)?;
-            Ok(Arc::new(ChainSettings::with_defaults(chain, rpc)))
-        };
-        chains.into_iter().map(settings).collect::<Result<_, _>>().map(Self)
+        let mut by_chain: BTreeMap<Chain, Vec<String>> = BTreeMap::new();
+        for (chain, url) in urls {
+            by_chain.entry(*chain).or_default().push(url.clone());
+        }
+
+        let mut chains = Vec::new();
+        for (chain, urls) in by_chain {
+            let rpc = RpcSettings::from_urls(&urls).map_err(ChainError::Invalid)?;
+            chains.push(Arc::new(ChainSettings::with_defaults(chain, rpc)));
+        }
+        Ok(Self(chains))
     }
 
     /// Returns whether it has endpoints for a chain.

@@ -2,8 +2,8 @@
 //! differ about a recent transaction do not delay the others.
 
 use crate::{
-    driver::Progress,
-    rpc::{Endpoint, Endpoints, RpcError, too_few},
+    driver::{Inclusion, Progress},
+    rpc::{Answers, Endpoint, Endpoints, RpcError, too_few},
 };
 
 /// Returns the progress of `count` jobs. `view` reads all of them from one endpoint.
@@ -18,13 +18,8 @@ where
     if count == 0 {
         return Ok(Vec::new());
     }
-    let (mut views, mut errors) = (Vec::new(), Vec::new());
-    for answer in endpoints.all(view).await {
-        match answer {
-            Ok(view) => views.push(view),
-            Err(error) => errors.push(error),
-        }
-    }
+
+    let Answers { values: views, errors } = endpoints.answers(view).await;
     let quorum = endpoints.quorum();
     if views.len() < quorum {
         return Err(too_few(views.len(), quorum, errors));
@@ -35,21 +30,31 @@ where
 
 /// Returns the most advanced progress that a quorum supports.
 fn combine(views: &[&Progress], quorum: usize) -> Progress {
+    let payments: Vec<&Inclusion> = views.iter().filter_map(|view| payment_of(view)).collect();
+
+    // The candidates, from the most advanced one down.
+    let mut claims = Vec::new();
+    for &view in views {
+        match view {
+            Progress::Final(_) => claims.push(view.clone()),
+            // A payment that even one endpoint sees rules out `Unpaid`, which invites a second payment.
+            Progress::Unpaid(..) if payments.is_empty() => claims.push(view.clone()),
+            _ => {}
+        }
+    }
+    claims.extend(payments.into_iter().cloned().map(Progress::Included));
+    claims.push(Progress::Used);
+
     let is_supported =
         |claim: &Progress| views.iter().filter(|view| supports(view, claim)).count() >= quorum;
-    // A payment that even one endpoint sees rules out `Unpaid`, which invites a second payment.
-    let is_paid = views.iter().any(|it| matches!(it, Progress::Included(_) | Progress::Final(_)));
-    let settled = views.iter().filter(|view| match view {
-        Progress::Final(_) => true,
-        Progress::Unpaid(..) => !is_paid,
-        _ => false,
-    });
-    let included = views.iter().filter_map(|view| match view {
-        Progress::Included(it) | Progress::Final(it) => Some(Progress::Included(it.clone())),
+    claims.into_iter().find(is_supported).unwrap_or(Progress::Pending)
+}
+
+const fn payment_of(view: &Progress) -> Option<&Inclusion> {
+    match view {
+        Progress::Included(inclusion) | Progress::Final(inclusion) => Some(inclusion),
         _ => None,
-    });
-    let mut claims = settled.map(|view| (*view).clone()).chain(included).chain([Progress::Used]);
-    claims.find(is_supported).unwrap_or(Progress::Pending)
+    }
 }
 
 fn supports(view: &Progress, claim: &Progress) -> bool {
@@ -72,7 +77,7 @@ mod tests {
     use quorate_policy::amount::Amount;
 
     use super::*;
-    use crate::driver::{Inclusion, Problem};
+    use crate::driver::Problem;
 
     #[test]
     fn no_single_endpoint_decides() {

@@ -123,7 +123,9 @@ impl BalanceReader {
             Source::Evm(_, traces) => traces.inner_transfers(height, hash, directory).await?,
             Source::Tron(_, blocks) => blocks.inner_transfers(height, hash, directory).await?,
         };
-        found.iter_mut().for_each(|all| all.sort());
+        if let Some(transfers) = &mut found {
+            transfers.sort();
+        }
         Ok(found)
     }
 }

@@ -107,6 +107,7 @@ impl BitcoinDriver {
                 *since_ms = job.created_ms.min(*since_ms);
             }
         }
+
         let tip = self.spends.update(&self.chain, &keys).await?;
         let final_height = tip.height.saturating_add(1).saturating_sub(self.final_depth());
         self.account.tracker.publish_final_height(final_height);
@@ -131,13 +132,13 @@ impl BitcoinDriver {
             fee: Amount::from_u64(fee),
         };
         // Signatures do not change a txid, so this also finds an attempt that was reported refused.
-        let fee_share = job.attempts.iter().find_map(|record| {
+        let own_fee = job.attempts.iter().find_map(|record| {
             let attempt = AttemptTransaction::parse(&record.transaction)?;
             let index = record.claims.iter().position(|(id, _)| *id == job.id)?;
             (attempt.txid == txid).then(|| fee_share(attempt.fee, record.claims.len(), index))
         });
 
-        match (fee_share, self.is_final(spend, tip)) {
+        match (own_fee, self.is_final(spend, tip)) {
             (Some(fee), true) => Progress::Final(inclusion(fee)),
             (Some(fee), false) => Progress::Included(inclusion(fee)),
             (None, true) if !may_pay(&spend.transaction, job) => {
@@ -181,6 +182,7 @@ impl Driver for BitcoinDriver {
                 }
                 tip = self.update_spends(jobs).await?;
             }
+
             // The spending transaction decides, because the list of attempts may be incomplete.
             Ok(match self.key_state(job) {
                 Some(KeyState::Spent(spend))
@@ -214,7 +216,8 @@ impl Driver for BitcoinDriver {
 /// Returns the input of the job's attempts whose digest is its conflict key.
 fn conflict_outpoint(chain: Chain, job: &Job) -> Option<OutPoint> {
     let key = job.conflict_key?;
-    let attempts = job.attempts.iter().filter_map(|it| AttemptTransaction::parse(&it.transaction));
+    let attempts =
+        job.attempts.iter().filter_map(|record| AttemptTransaction::parse(&record.transaction));
     let mut inputs = attempts.flat_map(|attempt| attempt.inputs);
     inputs.find(|outpoint| transaction::conflict_key(chain, *outpoint) == key)
 }
@@ -240,7 +243,8 @@ fn may_pay(transaction: &Transaction, job: &Job) -> bool {
 
 /// Divides a fee equally among the payments of a batch, so that the shares add up to it.
 fn fee_share(fee: u64, payments: usize, index: usize) -> u64 {
-    let [payments, index] = [payments, index].map(|it| u64::try_from(it).unwrap_or(u64::MAX));
+    let payments = u64::try_from(payments).unwrap_or(u64::MAX);
+    let index = u64::try_from(index).unwrap_or(u64::MAX);
     let remainder = fee.checked_rem(payments).unwrap_or(0);
     fee.checked_div(payments).unwrap_or(fee).saturating_add(u64::from(index < remainder))
 }

@@ -123,7 +123,10 @@ impl ChangeLog<'_> {
     ) {
         let gain = SignedAmount::from(amount);
         self.add(from, (asset, gain.negated()), Cause::Transfer, to, None);
-        if let Some(to) = to.filter(|to| !gain.is_zero() && self.directory.has(*to)) {
+        if let Some(to) = to
+            && !gain.is_zero()
+            && self.directory.has(to)
+        {
             let deposit =
                 Movement::new(MovementKind::Deposit, to, &self.transaction, value, [from]);
             let deposit = self.add_movement(deposit);
@@ -136,14 +139,16 @@ impl ChangeLog<'_> {
 #[cfg(test)]
 pub(crate) fn describe(block: &Block, names: &[(Address, &str)]) -> Vec<String> {
     crate::fuzzing::assert_deposits_have_changes(block);
-    let name = |address| names.iter().find(|it| it.0 == address).map_or("?", |it| it.1).to_owned();
-    let line = |it: &BalanceChange| {
+    let name = |address| {
+        names.iter().find(|named| named.0 == address).map_or("?", |named| named.1).to_owned()
+    };
+    let line = |change: &BalanceChange| {
         let parts = [
-            Some(format!("{} {}", name(it.address), it.amount)),
-            (it.asset != Asset::Native).then(|| "token".to_owned()),
-            Some(format!("{:?}", it.cause)),
-            it.counterparty.map(name),
-            it.deposit.map(|position| format!("#{position}")),
+            Some(format!("{} {}", name(change.address), change.amount)),
+            (change.asset != Asset::Native).then(|| "token".to_owned()),
+            Some(format!("{:?}", change.cause)),
+            change.counterparty.map(name),
+            change.deposit.map(|position| format!("#{position}")),
         ];
         Vec::from_iter(parts.into_iter().flatten()).join(" ")
     };

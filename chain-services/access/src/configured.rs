@@ -38,37 +38,41 @@ pub struct OpenAccount {
 impl Chains {
     /// Prepares the endpoints of each chain. Nothing is called yet.
     pub fn of(chains: &[Arc<ChainSettings>]) -> Result<Self, String> {
-        let open = |settings: &Arc<ChainSettings>| {
+        let mut configured = BTreeMap::new();
+        for settings in chains {
             let chain = settings.chain;
             let factory =
                 families::factory(chain).ok_or_else(|| format!("{chain} is unsupported"))?;
             let endpoints = Endpoints::new(chain, &settings.rpc, factory.identify)?;
-            let tracker =
-                ChainTracker::new(endpoints.clone(), factory.head, settings.poll_interval);
-            let (settings, tracker) = (Arc::clone(settings), Arc::new(tracker));
-            Ok((chain, ConfiguredChain { settings, endpoints, factory, tracker }))
-        };
-        chains.iter().map(open).collect::<Result<_, _>>().map(Self)
+            let tracker = Arc::new(ChainTracker::new(
+                endpoints.clone(),
+                factory.head,
+                settings.poll_interval,
+            ));
+            let settings = Arc::clone(settings);
+            configured.insert(chain, ConfiguredChain { settings, endpoints, factory, tracker });
+        }
+        Ok(Self(configured))
     }
 
     /// Returns each chain's settings and endpoints.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<ChainSettings>, &Endpoints)> {
-        self.0.values().map(|it| (&it.settings, &it.endpoints))
+        self.0.values().map(|entry| (&entry.settings, &entry.endpoints))
     }
 
     /// Returns the settings and endpoints of one chain.
     pub fn get(&self, chain: Chain) -> Option<(Arc<ChainSettings>, Endpoints)> {
-        self.0.get(&chain).map(|it| (Arc::clone(&it.settings), it.endpoints.clone()))
+        self.0.get(&chain).map(|entry| (Arc::clone(&entry.settings), entry.endpoints.clone()))
     }
 
     /// Returns each chain's endpoints.
     pub fn endpoints(&self) -> impl Iterator<Item = (Chain, &Endpoints)> {
-        self.0.iter().map(|(chain, it)| (*chain, &it.endpoints))
+        self.0.iter().map(|(chain, entry)| (*chain, &entry.endpoints))
     }
 
     /// Returns each chain's latest readings.
     pub fn statuses(&self) -> impl Iterator<Item = (Chain, ChainStatus)> {
-        self.0.iter().map(|(chain, it)| (*chain, it.tracker.status()))
+        self.0.iter().map(|(chain, entry)| (*chain, entry.tracker.status()))
     }
 
     /// Creates the driver for the account with this selector.
@@ -82,6 +86,7 @@ impl Chains {
         };
         let main =
             client.reported_wallet(wallet_id(selector)).await.map_err(|error| error.to_string())?;
+
         // The calls of sweeps queue behind those of withdrawals.
         let is_main = wallet_id(selector) == selector;
         let endpoints = if is_main { endpoints } else { endpoints.with_priority(Priority::Blocks) };

@@ -202,11 +202,26 @@ impl Job {
         self.attempts.iter().any(|attempt| attempt.state == AttemptState::Signing)
     }
 
+    pub(crate) fn has_signed_attempt(&self) -> bool {
+        self.attempts.iter().any(|attempt| attempt.signed().is_some())
+    }
+
+    pub(crate) const fn round_key(&self) -> RoundKey {
+        RoundKey { transfer: self.id, round: self.round }
+    }
+
     /// Returns the newest signed attempt and its rejection, if it has one.
     pub fn rejection(&self) -> Option<(&AttemptRecord, &RpcError)> {
         let newest = self.attempts.iter().rfind(|attempt| attempt.signed().is_some())?;
         Some((newest, newest.rejection.as_ref()?))
     }
+}
+
+/// Identifies a job in a driver's caches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct RoundKey {
+    transfer: Digest,
+    round: u8,
 }
 
 /// An attempt in the journal.
@@ -258,6 +273,11 @@ impl AttemptRecord {
     /// past, so that an attempt made while the clock was ahead does not stay new.
     pub const fn age_ms(&self, now_ms: u64) -> u64 {
         now_ms.abs_diff(self.created_ms)
+    }
+
+    /// Returns whether it pays no transfer, and only uses up a conflict key.
+    pub(crate) const fn is_cancellation(&self) -> bool {
+        self.claims.is_empty()
     }
 
     /// Returns its transaction, once it is signed.

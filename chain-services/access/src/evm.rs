@@ -106,10 +106,12 @@ impl EvmDriver {
         if let Some(all) = jobs.iter().map(|job| self.receipts.progress(job)).collect() {
             return Ok(all);
         }
+
         let head = self.head().await?;
         self.inspected = Some(head);
         self.receipts.fetch(&self.reader, &self.chain, head, jobs).await;
         self.receipts.check_blocks(&self.chain).await?;
+
         let progress = |job| match (self.receipts.progress(job), self.sender.nonce_of(job)) {
             (Some(progress), _) => progress,
             (None, Some(nonce)) if nonce < head.mined => Progress::Used,
@@ -129,7 +131,9 @@ fn broadcast(endpoint: Endpoint, signed: Vec<u8>) -> BoxFuture<'static, Result<(
     Box::pin(async move {
         match EthClient::new(&endpoint).send_raw_transaction(&signed).await {
             // A transaction whose nonce is used needs no further broadcast either.
-            Err(it) if matches!(it.class(), ErrorClass::Duplicate | ErrorClass::Conflict) => Ok(()),
+            Err(error) if matches!(error.class(), ErrorClass::Duplicate | ErrorClass::Conflict) => {
+                Ok(())
+            }
             sent => sent.map(drop),
         }
     })
@@ -142,7 +146,9 @@ fn create(account: Account) -> Result<Box<dyn Driver>, String> {
     else {
         return Err(format!("wallet {} has no active ECDSA key", wallet.id));
     };
-    let (sender, confirmations) = (Sender { chain_id, address }, account.settings.confirmations);
+
+    let sender = Sender { chain_id, address };
+    let confirmations = account.settings.confirmations;
     Ok(Box::new(EvmDriver {
         chain: SharedChain::of(&account),
         planner: Planner::new(sender, &account),
@@ -167,10 +173,14 @@ impl Driver for EvmDriver {
                 return Ok(Vec::new());
             }
             let progress = self.read_progress(jobs).await?;
-            let is_final = |it: &Progress| matches!(it, Progress::Final(_) | Progress::Unpaid(..));
-            let settled = jobs.iter().zip(&progress).filter(|(_, it)| is_final(it));
-            let used = settled.filter_map(|(job, _)| self.sender.nonce_of(job)?.checked_add(1));
-            self.final_nonces = used.fold(self.final_nonces, u64::max);
+            for (job, progress) in jobs.iter().zip(&progress) {
+                if matches!(progress, Progress::Final(_) | Progress::Unpaid(..))
+                    && let Some(nonce) = self.sender.nonce_of(job)
+                    && let Some(next) = nonce.checked_add(1)
+                {
+                    self.final_nonces = self.final_nonces.max(next);
+                }
+            }
             Ok(progress)
         })
     }

@@ -41,8 +41,10 @@ impl AddressFilter {
         let bits = accounts.len().saturating_mul(BITS_PER_ADDRESS).max(MIN_BITS);
         let mut filter = Self(vec![0; bits.next_power_of_two() / 64]);
         for [a, b, c, d, e, f, g, h, ..] in accounts.keys().copied().filter_map(codec.encode) {
-            for (index, bit) in [[a, b, c, d], [e, f, g, h]].map(|it| filter.position(it)) {
-                filter.0.get_mut(index).into_iter().for_each(|word| *word |= bit);
+            for (index, bit) in [[a, b, c, d], [e, f, g, h]].map(|bytes| filter.position(bytes)) {
+                if let Some(word) = filter.0.get_mut(index) {
+                    *word |= bit;
+                }
             }
         }
         filter
@@ -79,11 +81,15 @@ impl FilterCache {
         &self,
         directory: &'a Directory,
     ) -> Result<MentionScanner<'a>, RpcError> {
-        let (codec, accounts) = (self.codec, Arc::downgrade(&directory.accounts));
+        let codec = self.codec;
+        let accounts = Arc::downgrade(&directory.accounts);
         let mut last = self.last.lock().await;
-        if let Some((_, filter)) = last.as_ref().filter(|(known, _)| known.ptr_eq(&accounts)) {
+        if let Some((known, filter)) = &*last
+            && known.ptr_eq(&accounts)
+        {
             return Ok(MentionScanner { directory, codec, filter: Arc::clone(filter) });
         }
+
         // A million addresses take seconds to convert on Tron.
         let all = Arc::clone(&directory.accounts);
         let filter = tokio::task::spawn_blocking(move || Arc::new(AddressFilter::of(&all, codec)));
@@ -105,8 +111,11 @@ pub(crate) struct MentionScanner<'a> {
 impl MentionScanner<'_> {
     /// Returns the watched addresses in these bytes.
     pub(crate) fn find(&self, bytes: &[u8]) -> impl Iterator<Item = Address> {
-        let candidates = bytes.array_windows().filter(|it| self.filter.may_contain(it));
-        candidates.copied().filter_map(self.codec.decode).filter(|it| self.directory.has(*it))
+        let candidates = bytes.array_windows().filter(|raw| self.filter.may_contain(raw));
+        candidates
+            .copied()
+            .filter_map(self.codec.decode)
+            .filter(|address| self.directory.has(*address))
     }
 
     /// Returns the watched addresses in the hexadecimal strings of JSON of any shape.
@@ -122,7 +131,9 @@ impl MentionScanner<'_> {
 /// Returns whether a call to a token is a transfer. Other calls can pay out coins, as one that
 /// unwraps them does.
 pub(crate) fn is_token_transfer(input: &[u8]) -> bool {
-    [transferCall::SELECTOR, transferFromCall::SELECTOR].iter().any(|it| input.starts_with(it))
+    [transferCall::SELECTOR, transferFromCall::SELECTOR]
+        .iter()
+        .any(|selector| input.starts_with(selector))
 }
 
 /// The mentions of one block.

@@ -45,7 +45,8 @@ impl Head {
         if matches!(earlier.finality, FinalityBasis::Hash(_))
             && (next..self.final_height).contains(&earlier.final_height)
         {
-            (self.final_height, self.finality) = (earlier.final_height, earlier.finality);
+            self.final_height = earlier.final_height;
+            self.finality = earlier.finality;
         }
     }
 }
@@ -136,7 +137,7 @@ impl Movement {
             position: 0,
             asset: asset.to_string(),
             amount: amount.to_string(),
-            counterparties: counterparties.into_iter().map(|it| it.to_string()).collect(),
+            counterparties: counterparties.into_iter().map(|party| party.to_string()).collect(),
             callers: Vec::new(),
             exact: None,
             partial: None,

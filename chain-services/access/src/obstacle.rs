@@ -37,6 +37,12 @@ impl Obstacle {
         });
     }
 
+    pub(crate) fn report_all<'a>(&self, jobs: impl IntoIterator<Item = &'a Job>, plan: &mut Plan) {
+        for job in jobs {
+            self.report(job, plan);
+        }
+    }
+
     /// Lists the job as blocked, on a chain where only token transfers get a top-up.
     pub(crate) fn report_for_token_top_up(&self, job: &Job, plan: &mut Plan) {
         self.report(job, plan);

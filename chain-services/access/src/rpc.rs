@@ -13,7 +13,7 @@ pub mod scripted;
 mod tests;
 mod transport;
 
-use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
+use std::{collections::BTreeMap, future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use parking_lot::Mutex;
@@ -59,6 +59,23 @@ pub fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     T::deserialize(deserializer).map(Some)
 }
 
+/// The answers and the errors of a chain's endpoints, each in the order of arrival.
+pub(crate) struct Answers<T> {
+    pub(crate) values: Vec<T>,
+    pub(crate) errors: Vec<RpcError>,
+}
+
+/// Returns the highest value that `quorum` of these reach, or `None` if there are fewer.
+pub(crate) fn reached_by<T: Ord>(quorum: usize, values: impl IntoIterator<Item = T>) -> Option<T> {
+    let mut values = Vec::from_iter(values);
+    values.sort();
+    values.into_iter().nth_back(quorum.saturating_sub(1))
+}
+
+fn count_equal<T: PartialEq>(values: &[T], value: &T) -> usize {
+    values.iter().filter(|other| *other == value).count()
+}
+
 /// The endpoints of one chain.
 #[derive(Clone, Debug)]
 pub struct Endpoints {
@@ -75,7 +92,7 @@ impl Endpoints {
     ) -> Result<Self, String> {
         let open = |endpoint| {
             let transport = Box::new(HttpTransport::new(endpoint)?);
-            Ok(Endpoint::new(chain, (settings, endpoint), identify, transport))
+            Ok(Endpoint::new(chain, settings, endpoint, identify, transport))
         };
         let all = settings.endpoints.iter().map(open).collect::<Result<_, String>>()?;
         Ok(Self { all, quorum: settings.quorum.max(1) })
@@ -89,7 +106,7 @@ impl Endpoints {
     /// Returns the same endpoints, for calls of another priority.
     pub fn with_priority(&self, priority: Priority) -> Self {
         Self {
-            all: self.iter().map(|it| it.with_priority(priority)).collect(),
+            all: self.iter().map(|endpoint| endpoint.with_priority(priority)).collect(),
             quorum: self.quorum,
         }
     }
@@ -109,10 +126,12 @@ impl Endpoints {
     where
         F: Future<Output = Result<T, RpcError>> + Send,
     {
-        let (mut order, mut errors) = (self.all.to_vec(), Vec::new());
+        let mut order = self.all.to_vec();
         order.sort_by_cached_key(Endpoint::expected_delay);
+
+        let mut errors = Vec::new();
         for endpoint in order {
-            match checked(endpoint, &|it| ask(it).boxed()).await {
+            match checked(endpoint, &|endpoint| ask(endpoint).boxed()).await {
                 Err(error) if error.class().is_endpoint_fault() => errors.push(error),
                 answer => return answer,
             }
@@ -121,6 +140,14 @@ impl Endpoints {
     }
 
     /// Asks every endpoint, and stops waiting shortly after a quorum has answered.
+    pub(crate) async fn answers<T: Send, F>(&self, ask: impl Fn(Endpoint) -> F + Sync) -> Answers<T>
+    where
+        F: Future<Output = Result<T, RpcError>> + Send,
+    {
+        self.collect(&|endpoint| ask(endpoint).boxed(), &|values| self.tally(values.len())).await
+    }
+
+    /// Returns the answers of all endpoints that reply in time, and then the errors.
     pub async fn all<T: Send, F>(
         &self,
         ask: impl Fn(Endpoint) -> F + Sync,
@@ -128,7 +155,7 @@ impl Endpoints {
     where
         F: Future<Output = Result<T, RpcError>> + Send,
     {
-        let (values, errors) = self.collect_quorum(&|it| ask(it).boxed()).await;
+        let Answers { values, errors } = self.answers(ask).await;
         values.into_iter().map(Ok).chain(errors.into_iter().map(Err)).collect()
     }
 
@@ -141,22 +168,22 @@ impl Endpoints {
         F: Future<Output = Result<T, RpcError>> + Send,
     {
         let quorum = self.quorum;
-        let has_quorum =
-            |values: &[T], value: &T| values.iter().filter(|it| *it == value).count() >= quorum;
         let tally = |values: &[T]| self.tally_equal(values).unwrap_or(Tally::Short);
-        let (mut values, errors) = self.collect(&|it| ask(it).boxed(), &tally).await;
+        let Answers { mut values, errors } =
+            self.collect(&|endpoint| ask(endpoint).boxed(), &tally).await;
         if values.len() < quorum {
             return Err(too_few(values.len(), quorum, errors));
         }
+
         // A quorum of half the endpoints or fewer can be reached twice.
-        let winner = {
-            let mut winners = values.iter().enumerate().filter(|(_, it)| has_quorum(&values, it));
-            let first = winners.next();
-            first.filter(|(_, first)| winners.all(|(_, it)| it == *first)).map(|(index, _)| index)
-        };
-        winner.map(|index| values.swap_remove(index)).ok_or_else(|| {
-            RpcError::Disagreement(format!("the RPC endpoints disagree, and {quorum} must agree"))
-        })
+        let has_quorum = |value: &T| count_equal(&values, value) >= quorum;
+        let has_rival = |value: &T| values.iter().any(|other| other != value && has_quorum(other));
+        match values.iter().position(|value| has_quorum(value) && !has_rival(value)) {
+            Some(index) => Ok(values.swap_remove(index)),
+            None => Err(RpcError::Disagreement(format!(
+                "the RPC endpoints disagree, and {quorum} must agree"
+            ))),
+        }
     }
 
     /// Returns the highest value that a quorum of endpoints reaches.
@@ -167,14 +194,12 @@ impl Endpoints {
     where
         F: Future<Output = Result<T, RpcError>> + Send,
     {
-        let quorum = self.quorum;
         let tally =
             |values: &[T]| self.tally_equal(values).unwrap_or_else(|| self.tally(values.len()));
-        let (mut values, errors) = self.collect(&|it| ask(it).boxed(), &tally).await;
+        let Answers { values, errors } =
+            self.collect(&|endpoint| ask(endpoint).boxed(), &tally).await;
         let count = values.len();
-        values.sort();
-        let value = values.into_iter().nth_back(quorum.saturating_sub(1));
-        value.ok_or_else(|| too_few(count, quorum, errors))
+        reached_by(self.quorum, values).ok_or_else(|| too_few(count, self.quorum, errors))
     }
 
     /// Broadcasts to every endpoint, and succeeds if one does. A rejection needs a quorum.
@@ -183,25 +208,25 @@ impl Endpoints {
         F: Future<Output = Result<T, RpcError>> + Send,
     {
         // One lying endpoint must not cut the others short, so this also waits for a quorum.
-        let urgent = self.with_priority(Priority::Broadcast);
-        let (mut values, errors) = urgent.collect_quorum(&|it| ask(it).boxed()).await;
+        let Answers { mut values, errors } =
+            self.with_priority(Priority::Broadcast).answers(ask).await;
         values.pop().ok_or_else(|| too_few(0, self.quorum, errors))
     }
 
-    /// Returns the answers and the errors of all endpoints, each in the order of arrival.
+    /// Asks all endpoints, until `tally` says that the answers suffice.
     async fn collect<T: Send>(
         &self,
         ask: &Query<'_, T>,
         tally: &(dyn Fn(&[T]) -> Tally + Sync),
-    ) -> (Vec<T>, Vec<RpcError>) {
-        let values = Mutex::new(Vec::new());
-        let lock = || values.lock();
+    ) -> Answers<T> {
+        let values = &Mutex::new(Vec::new());
         let store = |endpoint| {
             let answer = ask(endpoint);
-            async move { answer.await.map(|value| lock().push(value)) }.boxed()
+            async move { answer.await.map(|value| values.lock().push(value)) }.boxed()
         };
-        let errors = self.ask_all(&store, &|| tally(&lock())).await;
-        (std::mem::take(&mut *lock()), errors)
+        let errors = self.ask_all(&store, &|| tally(&values.lock())).await;
+        let values = std::mem::take(&mut *values.lock());
+        Answers { values, errors }
     }
 
     /// Runs a query at every endpoint, and returns the errors. Once there are enough answers, the
@@ -213,28 +238,28 @@ impl Endpoints {
         count: &(dyn Fn() -> Tally + Sync),
     ) -> Vec<RpcError> {
         let mut pending = FuturesUnordered::new();
-        let mut silent: Vec<Option<Endpoint>> = Vec::new();
+        let mut silent = BTreeMap::new();
         for (index, endpoint) in self.all.iter().map(Endpoint::for_query).enumerate() {
-            silent.push(Some(endpoint.clone()));
+            silent.insert(index, endpoint.clone());
             pending.push(async move { (index, ask_repeatedly(endpoint, ask, count).await) });
         }
 
-        let (mut errors, mut deadline) = (Vec::new(), None);
+        let mut errors = Vec::new();
+        let mut deadline = None;
         loop {
             let tally = count();
             if deadline.is_none() && tally != Tally::Short {
                 deadline = Instant::now().checked_add(GRACE);
             }
 
-            let is_dispensable = |it: &Endpoint| {
-                it.queueing().is_waiting() && (tally == Tally::Decided || it.is_paused())
+            let is_dispensable = |endpoint: &Endpoint| {
+                endpoint.queueing().is_waiting()
+                    && (tally == Tally::Decided || endpoint.is_paused())
             };
             let next = match deadline {
                 Some(deadline) => {
                     let next = poll_fn(|context| match pending.poll_next_unpin(context) {
-                        Poll::Pending if silent.iter().flatten().all(is_dispensable) => {
-                            Poll::Ready(None)
-                        }
+                        Poll::Pending if silent.values().all(is_dispensable) => Poll::Ready(None),
                         next => next,
                     });
                     timeout_at(deadline, next).await.ok().flatten()
@@ -243,11 +268,13 @@ impl Endpoints {
             };
 
             let Some((index, answer)) = next else { break };
-            silent.get_mut(index).map(Option::take);
-            errors.extend(answer.err());
+            silent.remove(&index);
+            if let Err(error) = answer {
+                errors.push(error);
+            }
         }
 
-        errors.extend(silent.iter().flatten().map(|endpoint| {
+        errors.extend(silent.values().map(|endpoint| {
             if endpoint.queueing().has_waited() {
                 RpcError::RateLimited(format!("{}: queued behind other calls", endpoint.name()))
             } else {
@@ -257,19 +284,17 @@ impl Endpoints {
         errors
     }
 
-    /// Like [`Self::collect`], until a quorum has answered.
-    async fn collect_quorum<T: Send>(&self, ask: &Query<'_, T>) -> (Vec<T>, Vec<RpcError>) {
-        self.collect(ask, &|values| self.tally(values.len())).await
-    }
-
     const fn tally(&self, answers: usize) -> Tally {
         if answers < self.quorum { Tally::Short } else { Tally::Enough }
     }
 
     /// Returns `None` unless a quorum has given the same answer.
     fn tally_equal<T: PartialEq>(&self, values: &[T]) -> Option<Tally> {
-        let equal = values.iter().map(|value| values.iter().filter(|it| *it == value).count());
-        let others = self.all.len().saturating_sub(equal.max().filter(|it| *it >= self.quorum)?);
+        let equal = values.iter().map(|value| count_equal(values, value)).max()?;
+        if equal < self.quorum {
+            return None;
+        }
+        let others = self.all.len().saturating_sub(equal);
         Some(if others < self.quorum { Tally::Decided } else { Tally::Enough })
     }
 }
@@ -286,17 +311,17 @@ async fn ask_repeatedly(
 ) -> Result<(), RpcError> {
     // A node can answer a second broadcast as a duplicate, which would hide its rejection.
     let limit = if endpoint.priority() == Priority::Broadcast { 0 } else { REPEATS };
-    let mut repeats = 0..limit;
-    loop {
-        let answer = checked(endpoint.clone(), ask).await;
-        let may_be_behind =
-            matches!(answer, Err(RpcError::Rejected { class: ErrorClass::Unavailable, .. }));
-        if !may_be_behind || count() != Tally::Short || repeats.next().is_none() {
-            return answer;
+    for _ in 0..limit {
+        match checked(endpoint.clone(), ask).await {
+            Err(RpcError::Rejected { class: ErrorClass::Unavailable, .. })
+                if count() == Tally::Short => {}
+            answer => return answer,
         }
     }
+    checked(endpoint, ask).await
 }
 
+/// Asks an endpoint that has shown that it serves the chain.
 async fn checked<T>(endpoint: Endpoint, ask: &Query<'_, T>) -> Result<T, RpcError> {
     endpoint.check_identity().await?;
     ask(endpoint).await

@@ -126,10 +126,13 @@ pub fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSetting
             let message = format!("{table}.chain must be the NAME of a [chain.NAME] table");
             reader.complain(&table, "chain", message);
         }
-        endpoints.extend(chain.map(|chain| (chain, EndpointSettings::read(reader, name, base))));
+        if let Some(chain) = chain {
+            endpoints.push((chain, EndpointSettings::read(reader, name, base)));
+        }
     }
 
-    let (mut chains, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut chains = Vec::new();
+    let mut seen = BTreeSet::new();
     for name in names {
         let own = endpoints.extract_if(.., |(chain, _)| *chain == name);
         let own = own.map(|(_, endpoint)| endpoint).collect();
@@ -212,15 +215,19 @@ fn read_rpc(
         reader.complain(table, "id", message);
     }
 
-    let [default, most] = [majority(count), count.max(1)].map(|it| u64::try_from(it).unwrap_or(1));
+    let default = u64::try_from(majority(count)).unwrap_or(1);
+    let most = u64::try_from(count.max(1)).unwrap_or(1);
     let quorum = reader.integer(table, "quorum", Some(default), 1, most);
     let timeout = reader.duration(table, "timeout", DEFAULT_TIMEOUT_MS, 100, 300_000);
 
     let endpoints: Vec<EndpointSettings> = endpoints.into_iter().collect::<Option<_>>()?;
     for (index, endpoint) in endpoints.iter().enumerate() {
-        if let Some(twin) = endpoints.iter().take(index).find(|it| it.target == endpoint.target) {
-            let (name, twin) = (&endpoint.name, &twin.name);
-            let message = format!("endpoints {twin} and {name} have the same URL; remove one");
+        if let Some(twin) =
+            endpoints.iter().take(index).find(|other| other.target == endpoint.target)
+        {
+            let name = &endpoint.name;
+            let message =
+                format!("endpoints {} and {name} have the same URL; remove one", twin.name);
             reader.complain(&format!("endpoint.{name}"), "url", message);
         }
     }

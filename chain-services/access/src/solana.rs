@@ -30,7 +30,7 @@ pub use self::blocks::SolanaBlocks;
 pub(crate) use self::{balances::SolanaBalances, node::MAX_ACCOUNTS};
 use self::{
     fees::MarketPrice,
-    node::{CONFIRMED, FINALIZED, Node},
+    node::{Balance, CONFIRMED, FINALIZED, Node},
 };
 use crate::{
     agreement::agreed_progress,
@@ -106,13 +106,20 @@ impl SolanaDriver {
     async fn poll(&self, jobs: &[Job]) -> Result<Vec<Progress>, RpcError> {
         let has_included = jobs.iter().any(|job| matches!(job.progress, Progress::Included(_)));
         let final_slot = if has_included { self.final_slot().await? } else { 0 };
-        let is_due = |it: &Progress| !matches!(it, Progress::Included(at) if at.block > final_slot);
-        let due = &Vec::from_iter(jobs.iter().filter(|job| is_due(&job.progress)).cloned());
-        let view = |it: Endpoint| async move { progress::view(&it, self.sender, due).await };
-        let read = agreed_progress(&self.account.endpoints, due.len(), view).await?;
-        let mut all = Vec::from_iter(jobs.iter().map(|job| job.progress.clone()));
-        for (progress, read) in all.iter_mut().filter(|it| is_due(it)).zip(read) {
-            *progress = read;
+        let is_due = |job: &Job| match &job.progress {
+            Progress::Included(inclusion) => inclusion.block <= final_slot,
+            _ => true,
+        };
+
+        let due = &Vec::from_iter(jobs.iter().filter(|job| is_due(job)).cloned());
+        let view =
+            |endpoint: Endpoint| async move { progress::view(&endpoint, self.sender, due).await };
+        let mut read = agreed_progress(&self.account.endpoints, due.len(), view).await?.into_iter();
+
+        let mut all = Vec::new();
+        for job in jobs {
+            let new = if is_due(job) { read.next() } else { None };
+            all.push(new.unwrap_or_else(|| job.progress.clone()));
         }
         Ok(all)
     }
@@ -153,10 +160,10 @@ impl Driver for SolanaDriver {
         asset: &'a Asset,
     ) -> BoxFuture<'a, Result<(Amount, u64), RpcError>> {
         Box::pin(async move {
-            let (amount, slot) = match asset {
+            let Balance { amount, slot } = match asset {
                 Asset::SplMint(mint) => match self.node.mint(Address::from_bytes(*mint)).await? {
                     Some(mint) => self.node.tokens(self.sender, mint).await?,
-                    None => (0, self.account.tracker.height().await?),
+                    None => Balance { amount: 0, slot: self.account.tracker.height().await? },
                 },
                 _ => self.node.lamports(self.sender).await?,
             };
@@ -172,8 +179,11 @@ fn marker_of(job: &Job) -> Marker {
 /// Returns the marker of a later round that an older build has started. Such a round is only
 /// tracked, because a new attempt would not exclude its others.
 fn legacy_marker(job: &Job) -> Option<Marker> {
-    let marker = (job.round > 0).then(|| Marker::legacy(&job.transfer, job.round))?;
+    if job.round == 0 {
+        return None;
+    }
+    let marker = Marker::legacy(&job.transfer, job.round);
     let seed = marker.seed().as_bytes();
-    let mut messages = job.attempts.iter().map(|attempt| &attempt.transaction);
-    messages.any(|it| it.windows(seed.len()).any(|part| part == seed)).then_some(marker)
+    let has_seed = |message: &[u8]| message.windows(seed.len()).any(|part| part == seed);
+    job.attempts.iter().any(|attempt| has_seed(&attempt.transaction)).then_some(marker)
 }

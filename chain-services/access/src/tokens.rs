@@ -14,15 +14,22 @@ pub fn covers(rule: &Rule, wallet: &Wallet) -> bool {
 
 /// Returns the tokens of a chain that the policy names, lists a recipient for, or allows.
 pub fn known_tokens(policy: &Document, chain: Chain) -> BTreeSet<Asset> {
-    let named = policy.assets().iter().filter(|it| it.chain == chain).map(|it| it.asset);
-    let listed = policy.addresses().iter().filter(|it| it.chain == chain);
-    let wallets = || policy.wallets().values().filter(|wallet| wallet.chain == chain);
-    let rules = policy.rules().iter().filter(|rule| rule.effect == Effect::Allow);
-    let rules = rules.filter(|rule| wallets().any(|wallet| covers(rule, wallet)));
-    let allowed = rules.flat_map(|rule| {
-        let limited = rule.limits.iter().filter_map(|limit| limit.asset);
-        rule.matches.assets.iter().flatten().copied().chain(limited)
-    });
-    let all = named.chain(listed.flat_map(|it| it.assets.iter().copied())).chain(allowed);
-    all.filter(|asset| token_address(*asset).is_some_and(|token| token.is_on(chain))).collect()
+    let mut assets = BTreeSet::new();
+    for named in policy.assets().iter().filter(|named| named.chain == chain) {
+        assets.insert(named.asset);
+    }
+    for recipient in policy.addresses().iter().filter(|recipient| recipient.chain == chain) {
+        assets.extend(recipient.assets.iter().copied());
+    }
+
+    for rule in policy.rules() {
+        let is_covered = |wallet: &Wallet| wallet.chain == chain && covers(rule, wallet);
+        if rule.effect == Effect::Allow && policy.wallets().values().any(is_covered) {
+            assets.extend(rule.matches.assets.iter().flatten().copied());
+            assets.extend(rule.limits.iter().filter_map(|limit| limit.asset));
+        }
+    }
+
+    assets.retain(|asset| token_address(*asset).is_some_and(|token| token.is_on(chain)));
+    assets
 }

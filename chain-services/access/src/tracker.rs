@@ -11,7 +11,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::rpc::{Endpoints, RpcError};
@@ -96,15 +96,20 @@ struct State {
 impl ChainTracker {
     /// Creates a tracker that has read nothing yet.
     pub fn new(endpoints: Endpoints, source: HeadSource, poll_interval: Duration) -> Self {
-        let (height, state) = (PolledValue::default(), Mutex::default());
-        Self { endpoints, source, poll_interval, height, state }
+        Self {
+            endpoints,
+            source,
+            poll_interval,
+            height: PolledValue::default(),
+            state: Mutex::default(),
+        }
     }
 
     /// Returns the height of the highest block that a quorum had within the last poll interval.
     pub async fn height(&self) -> Result<u64, RpcError> {
         let read = async {
             let height = (self.source.height)(self.endpoints.clone()).await?;
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if state.status.height.replace(height) != Some(height) {
                 state.moved_at = Some(Instant::now());
             }
@@ -117,7 +122,7 @@ impl ChainTracker {
 
     /// Returns the chain's one value of this type, in which a family keeps its own caches.
     pub fn shared<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let value = state.shared.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
         Arc::clone(value).downcast().unwrap_or_default()
     }
@@ -125,7 +130,8 @@ impl ChainTracker {
     /// Raises the fee floor to twice a rate that a quorum has rejected. The floor follows from the
     /// rate alone, so many rejections of one rate double it once.
     pub(crate) fn note_underpriced(&self, rate: u128) {
-        let (floor, mut state) = (rate.saturating_mul(2).max(1), self.state());
+        let floor = rate.saturating_mul(2).max(1);
+        let mut state = self.state.lock();
         if floor >= state.fee_floor() {
             state.fee_floor = Some((floor, Instant::now()));
         }
@@ -133,31 +139,29 @@ impl ChainTracker {
 
     /// Returns the lowest rate to offer where the fee cap allows it; zero without recent rejections.
     pub(crate) fn fee_floor(&self) -> u128 {
-        self.state().fee_floor()
+        self.state.lock().fee_floor()
     }
 
     pub(crate) fn publish_final_height(&self, height: u64) {
-        self.state().status.final_height = Some(height);
+        self.state.lock().status.final_height = Some(height);
     }
 
     pub(crate) fn publish_fee_rate(&self, rate: u64) {
-        self.state().status.fee_rate = Some(rate);
+        self.state.lock().status.fee_rate = Some(rate);
     }
 
     /// Returns the latest readings, without a call.
     pub fn status(&self) -> ChainStatus {
-        self.state().status
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
+        self.state.lock().status
     }
 }
 
 impl State {
     fn fee_floor(&self) -> u128 {
-        let floor = self.fee_floor.filter(|(_, since)| since.elapsed() < FLOOR_LIFETIME);
-        floor.map_or(0, |(rate, _)| rate)
+        match self.fee_floor {
+            Some((rate, since)) if since.elapsed() < FLOOR_LIFETIME => rate,
+            _ => 0,
+        }
     }
 }
 

@@ -117,7 +117,8 @@ impl Driver for TronDriver {
     fn observe<'a>(&'a mut self, job: &'a Job) -> BoxFuture<'a, Result<Option<u64>, RpcError>> {
         Box::pin(async move {
             let Some(transaction) = RoundTransaction::of(job) else { return Ok(None) };
-            Ok(match self.read_progress(self.solid_head().await?, (job, transaction)).await? {
+            let solid = self.solid_head().await?;
+            Ok(match self.read_progress(solid, job, transaction).await? {
                 Progress::Unpaid(Problem::Expired | Problem::Reverted | Problem::NoGas, at) => {
                     Some(at.block)
                 }

@@ -53,7 +53,8 @@ pub struct Check {
 
 impl Check {
     fn new(name: impl Into<String>, result: Result<String, String>) -> Self {
-        let (ok, detail) = (result.is_ok(), result.unwrap_or_else(|it| it));
+        let ok = result.is_ok();
+        let (Ok(detail) | Err(detail)) = result;
         Self { name: name.into(), ok, detail, capabilities: Vec::new(), calls_per_day: None }
     }
 }
@@ -88,29 +89,34 @@ async fn run_checks(
     }
     let mut checks = join_all(calls).await;
 
-    match cluster {
-        Ok((client, policy)) => {
-            let found = format!("connected; policy version {}", policy.version());
-            checks.push(Check::new("coordinator", Ok(found)));
-            checks.push(Check::new("cluster file", check_cluster_file(&client, &policy).await));
-            if let Some(watch) = &config.watch {
-                checks.extend(check_books(&checks, &chains, watch, &policy));
-                checks.push(Check::new("key", check_guardian(&policy, &config.id, key)));
-                checks.extend(check_watched(&client, &chains, watch).await);
-                return Ok(checks);
-            }
-
-            checks.push(Check::new("key", check_key(&policy, &config.id, key)));
-            if let Some(((initiator, _), key)) = config.top_up.as_ref().zip(top_up_key) {
-                checks.push(Check::new("top_up", check_top_up(&policy, initiator, key)));
-            }
-            let own = relayers(&policy).find(|relayer| relayer.id.as_str() == config.id);
-            for wallet in own.map(|relayer| relayer.wallets.clone()).unwrap_or_default() {
-                let result = check_wallet(&client, &chains, &policy, wallet.as_str()).await;
-                checks.push(Check::new(format!("wallet {wallet}"), result));
-            }
+    let (client, policy) = match cluster {
+        Ok(cluster) => cluster,
+        Err(error) => {
+            checks.push(Check::new("coordinator", Err(error.to_string())));
+            return Ok(checks);
         }
-        Err(error) => checks.push(Check::new("coordinator", Err(error.to_string()))),
+    };
+    let found = format!("connected; policy version {}", policy.version());
+    checks.push(Check::new("coordinator", Ok(found)));
+    checks.push(Check::new("cluster file", check_cluster_file(&client, &policy).await));
+
+    if let Some(watch) = &config.watch {
+        checks.extend(check_books(&checks, &chains, watch, &policy));
+        checks.push(Check::new("key", check_guardian(&policy, &config.id, key)));
+        checks.extend(check_watched(&client, &chains, watch).await);
+        return Ok(checks);
+    }
+
+    checks.push(Check::new("key", check_key(&policy, &config.id, key)));
+    if let Some((initiator, _)) = &config.top_up
+        && let Some(key) = top_up_key
+    {
+        checks.push(Check::new("top_up", check_top_up(&policy, initiator, key)));
+    }
+    let own = relayers(&policy).find(|relayer| relayer.id.as_str() == config.id);
+    for wallet in own.map(|relayer| relayer.wallets.clone()).unwrap_or_default() {
+        let result = check_wallet(&client, &chains, &policy, wallet.as_str()).await;
+        checks.push(Check::new(format!("wallet {wallet}"), result));
     }
     Ok(checks)
 }
@@ -121,7 +127,8 @@ async fn check_endpoint(
     watch: Option<&WatchSettings>,
     policy: Option<&Arc<Document>>,
 ) -> Check {
-    let (name, chain) = (format!("endpoint {}", endpoint.name()), settings.chain);
+    let name = format!("endpoint {}", endpoint.name());
+    let chain = settings.chain;
     // Read before a refused call can lower it.
     let ceiling = u64::from(endpoint.stats().calls_per_second);
     let (service, calls) = match watch {
@@ -171,12 +178,14 @@ fn check_books(
     policy: &Document,
 ) -> Vec<Check> {
     // The endpoints were checked in this order.
-    let (mut remaining, mut checks) = (endpoint_checks.iter(), Vec::new());
+    let mut remaining = endpoint_checks.iter();
+    let mut checks = Vec::new();
     for (settings, endpoints) in chains.iter() {
         let own = Vec::from_iter(remaining.by_ref().take(endpoints.iter().count()));
-        let outcome =
-            books::contract_deposits(settings, Rotation::of(watch, policy, settings), &own);
-        checks.extend(outcome.map(|it| Check::new(format!("books {}", settings.chain), Ok(it))));
+        let rotation = Rotation::of(watch, policy, settings);
+        if let Some(outcome) = books::contract_deposits(settings, rotation, &own) {
+            checks.push(Check::new(format!("books {}", settings.chain), Ok(outcome)));
+        }
     }
     checks
 }

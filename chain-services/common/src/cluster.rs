@@ -40,11 +40,17 @@ pub struct Cluster {
     pub key: Box<dyn InitiatorKey>,
     /// Its counters.
     pub metrics: Arc<Metrics>,
-    policy: Mutex<(Vec<u8>, Arc<Document>)>,
+    policy: Mutex<ActivePolicy>,
     is_watcher: bool,
     report_dates: ReportDates,
     /// Admits attempts in order, and few at a time: a burst would make every signature time out.
     signing: Semaphore,
+}
+
+/// The policy that was fetched last.
+struct ActivePolicy {
+    text: Vec<u8>,
+    document: Arc<Document>,
 }
 
 /// Dates reports. The coordinator ignores a report that is not later than the one it has, so each
@@ -89,7 +95,7 @@ pub struct AttemptRefusal {
     pub message: String,
 }
 
-/// The cause of a [`AttemptRefusal`].
+/// The cause of an [`AttemptRefusal`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalKind {
     /// Another request holds the conflict key.
@@ -104,18 +110,20 @@ pub enum RefusalKind {
 
 impl From<&Error> for AttemptRefusal {
     fn from(error: &Error) -> Self {
+        let reasons = match error {
+            Error::Fix(Fix::Denied { reasons }) => reasons.as_slice(),
+            _ => &[],
+        };
+        let has_conflict = reasons.iter().any(|reason| reason.code == Code::Conflict.as_str());
+        let is_limit =
+            !reasons.is_empty() && reasons.iter().all(|reason| reason.code == Code::Limit.as_str());
+
         let kind = match error {
-            Error::Fix(Fix::Denied { reasons })
-                if reasons.iter().any(|reason| reason.code == Code::Conflict.as_str()) =>
-            {
-                RefusalKind::Conflict
-            }
+            Error::Fix(Fix::Denied { .. }) if has_conflict => RefusalKind::Conflict,
             Error::Fix(Fix::Denied { .. }) => RefusalKind::Denied,
             Error::Retry(_) | Error::Ask(_) => RefusalKind::Unavailable,
             _ => RefusalKind::Failed,
         };
-        let is_limit = matches!(error, Error::Fix(Fix::Denied { reasons })
-            if !reasons.is_empty() && reasons.iter().all(|reason| reason.code == Code::Limit.as_str()));
         Self { kind, is_limit, message: printable(&error.to_string()) }
     }
 }
@@ -157,7 +165,8 @@ impl Cluster {
                     | Error::Fix(Fix::Unknown { .. })
                     | Error::Ask(Ask::Approvals { .. })),
                 ) => {
-                    if !std::mem::replace(&mut is_logged, true) {
+                    if !is_logged {
+                        is_logged = true;
                         tracing::warn!(
                             target: LOG_TARGET,
                             %error,
@@ -176,7 +185,7 @@ impl Cluster {
             id: config.id.clone(),
             key,
             metrics,
-            policy: Mutex::new((text, document)),
+            policy: Mutex::new(ActivePolicy { text, document }),
             is_watcher: config.watch.is_some(),
             report_dates: ReportDates::default(),
             signing: Semaphore::new(config.max_concurrent_attempts),
@@ -185,12 +194,12 @@ impl Cluster {
 
     /// Returns the policy that was fetched last.
     pub fn policy(&self) -> Arc<Document> {
-        Arc::clone(&self.policy.lock().1)
+        Arc::clone(&self.policy.lock().document)
     }
 
     /// Returns the text of that policy.
     pub fn policy_text(&self) -> Vec<u8> {
-        self.policy.lock().0.clone()
+        self.policy.lock().text.clone()
     }
 
     /// Fetches the active policy, and returns whether it has changed.
@@ -201,11 +210,11 @@ impl Cluster {
         }
 
         let mut policy = self.policy.lock();
-        if policy.0 == text {
+        if policy.text == text {
             return Ok(false);
         }
         let document = Arc::new(parse_policy(&text)?);
-        *policy = (text, document);
+        *policy = ActivePolicy { text, document };
         Ok(true)
     }
 
@@ -267,18 +276,20 @@ impl Cluster {
     /// transfer has ended: the coordinator ignores the call for a transfer that it is closing.
     pub async fn request_commitments(&self, blocked: v1::ChainReport) -> Result<bool, Error> {
         let round = blocked.round;
-        let is_signed = |it: &v1::TransferAttempt| {
-            it.round == round && it.state() == v1::RequestState::Released
+        let is_signed = |attempt: &v1::TransferAttempt| {
+            attempt.round == round && attempt.state() == v1::RequestState::Released
         };
-        let (transfer_id, additions) =
-            (blocked.transfer_id.clone(), RelayerReportAdditions::default());
+
+        let transfer_id = blocked.transfer_id.clone();
+        let additions = RelayerReportAdditions::default();
         let issued_ms = self.report_dates.next(now_ms());
         let authorization =
             Some(self.signed_report(issued_ms, vec![blocked], Vec::new(), &additions).await?);
         let request = v1::WaiveRoundRequest { transfer_id, round, authorization };
+
         let mut service = self.client.transfers_api();
-        match self.client.with_extended_timeout(Duration::ZERO, service.waive_round(request)).await
-        {
+        let call = service.waive_round(request);
+        match self.client.with_extended_timeout(Duration::ZERO, call).await {
             Ok(status) if status.attempts.iter().any(is_signed) => {
                 Err(Fix::Conflict { message: "the round has a signed attempt".to_owned() }.into())
             }
@@ -314,7 +325,9 @@ impl Cluster {
     /// Signs with the service's key. A device's failure counts as an outage.
     pub async fn sign_hash(&self, hash: [u8; 32]) -> Result<[u8; 64], Error> {
         let signed = self.key.sign_message(hash).await;
-        signed.map_err(|it| quorate_client::Retry::Unavailable { message: it.to_string() }.into())
+        signed.map_err(|error| {
+            quorate_client::Retry::Unavailable { message: error.to_string() }.into()
+        })
     }
 }
 

@@ -1,8 +1,9 @@
-//! The relayer's metrics. Their labels come from the configuration and the policy.
+//! The metrics of the relayer, and those of the endpoints of every service. Their labels come from
+//! the configuration and the policy.
 
 use std::collections::BTreeMap;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quorate_chain_access::{configured::Chains, driver::Problem, time::now_ms};
 use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape};
 
@@ -112,20 +113,21 @@ struct State {
 impl Metrics {
     /// Notes a successful poll of the coordinator.
     pub fn polled(&self, is_standby: bool) {
-        let mut state = self.state();
-        (state.polled_ms, state.is_standby) = (now_ms(), is_standby);
+        let mut state = self.0.lock();
+        state.polled_ms = now_ms();
+        state.is_standby = is_standby;
     }
 
     /// Counts an event.
     pub fn count(&self, event: Event) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let count = state.events.entry(event).or_default();
         *count = count.saturating_add(1);
     }
 
     /// Replaces an account's load, or removes the account.
     pub fn set_load(&self, account: &str, load: Option<AccountLoad>) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         match load {
             Some(load) => state.accounts.insert(account.to_owned(), load),
             None => state.accounts.remove(account),
@@ -134,12 +136,13 @@ impl Metrics {
 
     /// Adds all values to a scrape.
     pub fn fill(&self, scrape: &mut Scrape) {
-        let state = self.state();
+        let state = self.0.lock();
         scrape.put(&POLLED, &[], Milliseconds(state.polled_ms));
         scrape.put(&STANDBY, &[], state.is_standby);
         for (event, name) in EVENT_NAMES {
             scrape.put(&EVENTS, &[("event", name)], state.events.get(&event).copied().unwrap_or(0));
         }
+
         // Deposit addresses are unbounded, so they count under their wallet.
         let mut wallets: BTreeMap<&str, AccountLoad> = BTreeMap::new();
         for (account, load) in &state.accounts {
@@ -157,10 +160,6 @@ impl Metrics {
                 scrape.put(&BLOCKED, &[("wallet", wallet), ("problem", problem.as_str())], count);
             }
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock()
     }
 }
 

@@ -51,28 +51,32 @@ impl Config {
         let mut reader = Reader::new(text);
         let config = Self::read(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
         let mut problems = reader.finish();
-        problems.extend(config.as_ref().and_then(|config| config.metrics.check_files()));
-        let watch = config.iter().flat_map(|config| &config.watch);
-        problems.extend(watch.flat_map(|watch| watch.audit.sinks.check_files()));
+
+        if let Some(config) = &config {
+            problems.extend(config.metrics.check_files());
+            if let Some(watch) = &config.watch {
+                problems.extend(watch.audit.sinks.check_files());
+            }
+        }
         (config, problems)
     }
 
     fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
         let mut path = |table, key, default| reader.text(table, key, default).map(|p| base.join(p));
-        let (key, cluster) = (path("", "key", None), path("", "cluster", None));
+        let key = path("", "key", None);
+        let cluster = path("", "cluster", None);
         let journal = path("", "journal", Some("journal.db"));
-        let [ca, crl, cert, tls_key] = ["ca", "crl", "cert", "key"].map(|it| path("tls", it, None));
+        let [ca, crl, cert, tls_key] =
+            ["ca", "crl", "cert", "key"].map(|key| path("tls", key, None));
 
         let id = identifier(reader, "", "id");
         let log = reader.text("", "log", Some("info"));
 
-        let top_up = reader.has_table("top_up").then(|| {
-            let key = reader.text("top_up", "key", None).map(|key| base.join(key));
-            identifier(reader, "top_up", "initiator").zip(key)
-        });
-        let watch = reader
-            .has_table("watch")
-            .then(|| WatchSettings::read(reader, base, journal.as_deref().unwrap_or(base)));
+        let top_up = read_initiator(reader, "top_up", base);
+        let mut watch = None;
+        if reader.has_table("watch") {
+            watch = WatchSettings::read(reader, base, journal.as_deref().unwrap_or(base));
+        }
 
         let concurrency = reader.integer("", "max_concurrent_attempts", Some(8), 1, 256);
         let metrics = metrics::Settings::read(reader, base);
@@ -85,8 +89,8 @@ impl Config {
             journal: journal?,
             log: log?,
             tls: Files { ca: ca?, crl: crl?, cert: cert?, key: tls_key? },
-            top_up: top_up.flatten(),
-            watch: watch.flatten(),
+            top_up,
+            watch,
             max_concurrent_attempts: usize::try_from(concurrency?).ok()?,
             metrics,
             chains,
@@ -105,6 +109,17 @@ pub fn examine_endpoints(path: &Path, text: &str) -> (Option<ChainAccess>, Vec<P
 
     let chains = read_chains(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
     (Some(ChainAccess::new(chains)), reader.finish())
+}
+
+/// Reads an optional table that names an initiator and the file of its key.
+fn read_initiator(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<(String, PathBuf)> {
+    if !reader.has_table(table) {
+        return None;
+    }
+    // Both keys are read before the first `?`, so that the reader collects all problems.
+    let key = reader.text(table, "key", None);
+    let id = identifier(reader, table, "initiator");
+    Some((id?, base.join(key?)))
 }
 
 fn identifier(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<String> {

@@ -22,18 +22,22 @@ impl BitcoinBalances {
     }
 
     pub(crate) async fn read(&self, pairs: &[(Address, Asset)]) -> Result<Reading, RpcError> {
-        let script = |(owner, asset): &(Address, Asset)| {
-            script_of(owner).filter(|_| *asset == Asset::Native)
-        };
-        let scripts = Vec::from_iter(pairs.iter().map(script));
+        let scripts: Vec<Option<ScriptBuf>> = pairs.iter().map(coin_script).collect();
         let wanted: Vec<&Script> = scripts.iter().flatten().map(ScriptBuf::as_script).collect();
         let (block, found) = self.0.scan(&wanted).await?;
-        let amount =
-            |script: &ScriptBuf| found.get(script).map_or(Amount::ZERO, |it| total(it).into());
+
+        let amount = |script: &ScriptBuf| {
+            found.get(script).map_or(Amount::ZERO, |coins| total(coins).into())
+        };
         Ok(Reading {
             heights: block.height..=block.height,
             hash: Some(block.hash.to_string()),
-            amounts: scripts.iter().map(|it| it.as_ref().map(amount)).collect(),
+            amounts: scripts.iter().map(|script| script.as_ref().map(amount)).collect(),
         })
     }
+}
+
+/// Returns `None` for an address or asset of another family.
+fn coin_script((owner, asset): &(Address, Asset)) -> Option<ScriptBuf> {
+    if *asset == Asset::Native { script_of(owner) } else { None }
 }

@@ -1,31 +1,25 @@
 //! Reads the movements of watched addresses from one endpoint's blocks.
 
 mod changes;
+mod movements;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::HashMap;
 
 use ::bitcoin::{
-    BlockHash, OutPoint, PublicKey, Script, ScriptBuf, Transaction, TxIn, TxOut,
-    script::Instruction, secp256k1::constants::SCHNORR_SIGNATURE_SIZE,
+    BlockHash, OutPoint, PublicKey, Script, ScriptBuf, TxIn, TxOut, script::Instruction,
+    secp256k1::constants::SCHNORR_SIGNATURE_SIZE,
 };
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain},
-};
+use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Chain};
 
-use self::changes::{Payment, add_spend};
+use self::movements::add_transaction;
 use super::{DEFAULT_CONFIRMATIONS, node::Node, script_of};
 use crate::{
-    changes::{Cause, ChangeLog},
     directory::Directory,
-    movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
+    movement::{Block, FinalityBasis, Head},
     rpc::{Endpoint, Endpoints, RpcError},
 };
-
-/// The most senders or recipients that are kept of one transaction.
-const MAX_COUNTERPARTIES: usize = 256;
 
 /// An output of a watched address.
 #[derive(Clone, Debug)]
@@ -51,7 +45,11 @@ fn spent_script(input: &TxIn) -> Option<ScriptBuf> {
             Err(_) => Script::from_bytes(last.as_bytes()).to_p2sh(),
         });
     }
-    let last = input.witness.last().filter(|_| input.witness.len() > 1)?;
+
+    if input.witness.len() < 2 {
+        return None;
+    }
+    let last = input.witness.last()?;
     // A control block starts with its leaf version, and an annex with 0x50.
     if last.first().is_some_and(|byte| byte & 0xfe == 0xc0 || *byte == 0x50) {
         return None;
@@ -60,89 +58,6 @@ fn spent_script(input: &TxIn) -> Option<ScriptBuf> {
         Some(hash) => ScriptBuf::new_p2wpkh(&hash),
         None => Script::from_bytes(last).to_p2wsh(),
     })
-}
-
-fn distinct(addresses: impl Iterator<Item = Address>) -> Vec<Address> {
-    let mut seen = HashSet::new();
-    addresses.filter(|address| seen.insert(*address)).take(MAX_COUNTERPARTIES).collect()
-}
-
-/// Adds one outflow for each wallet whose coins a transaction spends, its deposits and its changes.
-/// Within a wallet, only an output to a deposit address that is not among the inputs is a deposit.
-fn add_transaction(
-    directory: &Directory,
-    tx: &Transaction,
-    spent: &HashMap<String, WatchedCoin>,
-    block: &mut Block,
-) {
-    let chain = directory.chain;
-    let coin_of = |input: &TxIn| spent.get(&input.previous_output.to_string());
-    let outputs = || {
-        tx.output
-            .iter()
-            .filter_map(|it| Some((address_of(chain, &it.script_pubkey)?, it.value.to_sat())))
-    };
-
-    let (mut senders, mut inputs) = (BTreeMap::<&str, (Address, u64)>::new(), Vec::new());
-    for coin in tx.input.iter().filter(|_| !spent.is_empty()).filter_map(coin_of) {
-        if let Some(wallet) = directory.wallet(coin.address) {
-            let (_, total) = senders.entry(wallet).or_insert((coin.address, 0));
-            *total = total.saturating_add(coin.value);
-            inputs.push(coin);
-        }
-    }
-    if senders.is_empty() && !outputs().any(|(to, _)| directory.has(to)) {
-        return;
-    }
-
-    let txid = tx.compute_txid().to_string();
-    let log = &mut ChangeLog { directory, transaction: txid.clone(), block };
-    for (wallet, (address, total)) in &senders {
-        let (own, paid): (Vec<_>, Vec<_>) =
-            outputs().partition(|(to, _)| directory.wallet(*to) == Some(wallet));
-        let amount = own.iter().fold(*total, |left, (_, value)| left.saturating_sub(*value));
-        let (value, recipients) =
-            ((Asset::Native, amount.into()), distinct(paid.into_iter().map(|(to, _)| to)));
-        log.add_movement(Movement {
-            exact: Some(fingerprint(chain, txid.as_bytes())),
-            ..Movement::new(MovementKind::Transaction, *address, &txid, value, recipients)
-        });
-    }
-
-    let sender = |input| {
-        coin_of(input).map(|it| it.address).or_else(|| address_of(chain, &spent_script(input)?))
-    };
-    let from = distinct(tx.input.iter().filter(|_| !tx.is_coinbase()).filter_map(sender));
-    // The watched senders mark a deposit as internal, so the bound must not cut them off.
-    let own_first = distinct(inputs.iter().map(|it| it.address).chain(from.iter().copied()));
-    let spenders: HashSet<Address> = inputs.iter().map(|it| it.address).collect();
-    let senders_of = |to: Address| match senders.get(directory.wallet(to)?) {
-        None => Some(&from),
-        Some(_) => {
-            (directory.is_deposit_address(to) && !spenders.contains(&to)).then_some(&own_first)
-        }
-    };
-
-    let payment = |output: &TxOut| {
-        let (to, value) = (address_of(chain, &output.script_pubkey), output.value.to_sat());
-        let deposit = to.zip(to.and_then(senders_of)).map(|(to, from)| {
-            let (value, from) = ((Asset::Native, value.into()), from.iter().copied());
-            log.add_movement(Movement::new(MovementKind::Deposit, to, &txid, value, from))
-        });
-        Payment { to, value, deposit }
-    };
-    let payments = Vec::from_iter(tx.output.iter().filter(|it| it.value.to_sat() > 0).map(payment));
-
-    if !inputs.is_empty() {
-        return add_spend(log, (&inputs, inputs.len() == tx.input.len()), &payments);
-    }
-    let cause = if tx.is_coinbase() { Cause::Immature } else { Cause::Transfer };
-    for Payment { to, value, deposit } in payments {
-        if let Some(to) = to {
-            let gain = (Asset::Native, Amount::from(value).into());
-            log.add(to, gain, cause, from.first().copied(), deposit);
-        }
-    }
 }
 
 /// The blocks of a Bitcoin network at one endpoint.
@@ -183,10 +98,10 @@ impl BitcoinBlocks {
         let mut found = Vec::new();
         for (script, coins) in by_script {
             let Some(address) = address_of(chain, &script) else { continue };
-            found.extend(coins.iter().map(|it| WatchedCoin {
-                outpoint: it.outpoint.to_string(),
+            found.extend(coins.iter().map(|coin| WatchedCoin {
+                outpoint: coin.outpoint.to_string(),
                 address,
-                value: it.value,
+                value: coin.value,
             }));
         }
         Ok((block.height, found))
@@ -234,7 +149,7 @@ impl BitcoinBlock {
             let mut txid = None;
             for (vout, output) in (0..=u32::MAX).zip(&tx.output) {
                 let address = address_of(directory.chain, &output.script_pubkey);
-                let Some(address) = address.filter(|it| directory.has(*it)) else { continue };
+                let Some(address) = address.filter(|owner| directory.has(*owner)) else { continue };
                 let txid = *txid.get_or_insert_with(|| tx.compute_txid());
                 let outpoint = OutPoint::new(txid, vout).to_string();
                 created.push(WatchedCoin { outpoint, address, value: output.value.to_sat() });
@@ -261,10 +176,13 @@ impl BitcoinBlock {
     ) -> bool {
         let may_be_watched = |input: &&TxIn| match spent_script(input) {
             Some(script) => {
-                address_of(directory.chain, &script).is_some_and(|it| directory.has(it))
+                address_of(directory.chain, &script).is_some_and(|owner| directory.has(owner))
             }
             // A Taproot key spend starts with its signature.
-            None => input.witness.nth(0).is_some_and(|it| it.len() >= SCHNORR_SIGNATURE_SIZE),
+            None => input
+                .witness
+                .nth(0)
+                .is_some_and(|signature| signature.len() >= SCHNORR_SIGNATURE_SIZE),
         };
         let mut candidates = self.inputs().filter(may_be_watched);
         candidates.any(|input| !known.contains_key(&input.previous_output.to_string()))
@@ -274,8 +192,9 @@ impl BitcoinBlock {
     /// as zero. Other scripts are left out, because anybody can imitate a `scriptSig`.
     pub fn revealed_coins(&self, directory: &Directory) -> Vec<WatchedCoin> {
         let coin = |input: &TxIn| {
-            let script = spent_script(input).filter(|it| it.is_p2wpkh())?;
-            let address = address_of(directory.chain, &script).filter(|it| directory.has(*it))?;
+            let script = spent_script(input).filter(|script| script.is_p2wpkh())?;
+            let address =
+                address_of(directory.chain, &script).filter(|owner| directory.has(*owner))?;
             Some(WatchedCoin { outpoint: input.previous_output.to_string(), address, value: 0 })
         };
         self.inputs().filter(|input| input.witness.len() == 2).filter_map(coin).collect()
@@ -295,7 +214,9 @@ impl BitcoinBlock {
             time_ms: u64::from(self.content.header.time).saturating_mul(1_000),
             ..Block::default()
         };
-        self.content.txdata.iter().for_each(|tx| add_transaction(directory, tx, spent, &mut block));
+        for tx in &self.content.txdata {
+            add_transaction(directory, tx, spent, &mut block);
+        }
         block
     }
 }

@@ -4,7 +4,7 @@ use ::bitcoin::{Block, OutPoint};
 
 use super::{
     fees::{FeeReader, block_rates, estimate},
-    node::{BlockId, Node},
+    node::{BlockId, Node, Spends},
     scan::is_scanning,
 };
 use crate::{
@@ -61,7 +61,7 @@ async fn prepare_transfer(node: &Node, tip: BlockId, block: &Block) -> Result<()
         && let Some(coinbase) = block.coinbase()
     {
         let txid = coinbase.compute_txid();
-        node.is_spent(OutPoint::new(txid, 0), true).await?;
+        node.is_spent(OutPoint::new(txid, 0), Spends::WithMempool).await?;
         node.evicted_fees(txid).await?;
         node.transaction(txid, tip.height).await?;
     }

@@ -118,7 +118,9 @@ impl CoinSet {
         if known.height > tip.height {
             return Ok(true);
         }
-        let (mut blocks, mut hash) = (Vec::new(), tip.hash);
+
+        let mut blocks = Vec::new();
+        let mut hash = tip.hash;
         for height in (known.height.saturating_add(1)..=tip.height).rev() {
             let block = chain.block(hash).await?;
             hash = block.header.prev_blockhash;
@@ -127,6 +129,7 @@ impl CoinSet {
         if hash != known.hash {
             return Ok(false);
         }
+
         for (height, block) in blocks.iter().rev() {
             self.apply(*height, block);
         }
@@ -139,11 +142,14 @@ impl CoinSet {
             for input in &transaction.input {
                 self.coins.remove(&input.previous_output);
             }
-            let (mut txid, is_coinbase) = (None, transaction.is_coinbase());
+
+            let is_coinbase = transaction.is_coinbase();
+            let mut txid = None;
             for (vout, output) in (0..).zip(&transaction.output) {
                 if output.script_pubkey == self.script {
                     let txid = *txid.get_or_insert_with(|| transaction.compute_txid());
-                    let (outpoint, value) = (OutPoint { txid, vout }, output.value.to_sat());
+                    let outpoint = OutPoint { txid, vout };
+                    let value = output.value.to_sat();
                     self.coins.insert(outpoint, Coin { outpoint, value, height, is_coinbase });
                 }
             }

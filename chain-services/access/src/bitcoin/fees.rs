@@ -5,7 +5,7 @@ use serde_json::json;
 use tokio::sync::Mutex;
 
 use super::node::{BlockId, satoshi};
-use crate::rpc::{Endpoint, Endpoints, RpcError, too_few};
+use crate::rpc::{Answers, Endpoint, Endpoints, RpcError, reached_by, too_few};
 
 const LOG_TARGET: &str = "quorate_relayer::bitcoin::fees";
 
@@ -24,6 +24,12 @@ pub(super) struct FeeRates {
     pub(super) has_estimate: bool,
 }
 
+/// The rates that a node's mempool demands.
+struct MempoolRates {
+    minimum: u64,
+    incremental: u64,
+}
+
 /// Reads the fee rates of one chain.
 #[derive(Default)]
 pub(super) struct FeeReader {
@@ -37,15 +43,17 @@ impl FeeReader {
         endpoints: &Endpoints,
         tip: BlockId,
     ) -> Result<FeeRates, RpcError> {
-        let (minimum, incremental) = ranked_mempool_rates(endpoints).await?;
+        let MempoolRates { minimum, incremental } = ranked_mempool_rates(endpoints).await?;
         let estimate = endpoints.ranked(estimate).await?;
+
         let mut fallback = self.fallback.lock().await;
         let rate = match (estimate, *fallback) {
             (Some(rate), _) => rate,
             (None, Some((known, rate))) if known == tip => rate,
-            (None, _) => endpoints.ranked(|it| recent_rate(it, tip.height)).await?,
+            (None, _) => endpoints.ranked(|endpoint| recent_rate(endpoint, tip.height)).await?,
         };
         let market = rate.max(minimum);
+
         if estimate.is_none() && fallback.is_none() {
             tracing::warn!(
                 target: LOG_TARGET,
@@ -59,19 +67,18 @@ impl FeeReader {
 }
 
 /// Ranks each rate by itself, so that an endpoint cannot pair a plausible one with an extreme one.
-async fn ranked_mempool_rates(endpoints: &Endpoints) -> Result<(u64, u64), RpcError> {
-    let (answers, quorum) = (endpoints.all(mempool_rates).await, endpoints.quorum());
-    let (minimums, increments): (Vec<_>, Vec<_>) = answers.iter().flatten().copied().unzip();
-    let (count, errors) = (minimums.len(), answers.into_iter().filter_map(Result::err).collect());
-    let rank = |mut rates: Vec<u64>| {
-        rates.sort_unstable();
-        rates.into_iter().nth_back(quorum.saturating_sub(1))
-    };
-    rank(minimums).zip(rank(increments)).ok_or_else(|| too_few(count, quorum, errors))
+async fn ranked_mempool_rates(endpoints: &Endpoints) -> Result<MempoolRates, RpcError> {
+    let Answers { values, errors } = endpoints.answers(mempool_rates).await;
+    let quorum = endpoints.quorum();
+    let minimum = reached_by(quorum, values.iter().map(|rates| rates.minimum));
+    let incremental = reached_by(quorum, values.iter().map(|rates| rates.incremental));
+    match (minimum, incremental) {
+        (Some(minimum), Some(incremental)) => Ok(MempoolRates { minimum, incremental }),
+        _ => Err(too_few(values.len(), quorum, errors)),
+    }
 }
 
-/// Returns the mempool's minimum and incremental rates.
-async fn mempool_rates(endpoint: Endpoint) -> Result<(u64, u64), RpcError> {
+async fn mempool_rates(endpoint: Endpoint) -> Result<MempoolRates, RpcError> {
     #[derive(Deserialize)]
     struct Mempool {
         mempoolminfee: f64,
@@ -80,7 +87,10 @@ async fn mempool_rates(endpoint: Endpoint) -> Result<(u64, u64), RpcError> {
     }
     let mempool: Mempool = endpoint.call("getmempoolinfo", json!([])).await?;
     let incremental = mempool.incrementalrelayfee.and_then(satoshi);
-    Ok((satoshi(mempool.mempoolminfee).unwrap_or(0), incremental.unwrap_or(0)))
+    Ok(MempoolRates {
+        minimum: satoshi(mempool.mempoolminfee).unwrap_or(0),
+        incremental: incremental.unwrap_or(0),
+    })
 }
 
 pub(super) async fn estimate(endpoint: Endpoint) -> Result<Option<u64>, RpcError> {

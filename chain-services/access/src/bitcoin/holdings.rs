@@ -38,6 +38,7 @@ pub(crate) async fn read(
         addresses.iter().filter_map(|address| Some((*address, script_of(address)?))).collect();
     let scripts: Vec<&Script> = owners.iter().map(|(_, script)| script.as_script()).collect();
     let (block, mut found) = Node::new(endpoints).scan(&scripts).await?;
+
     let mut snapshot = Snapshot::new(block.height, Some(block.hash.to_string()));
     for (address, script) in &owners {
         let coins = found.remove(script).unwrap_or_default();
@@ -57,9 +58,11 @@ pub(crate) async fn compare(
     snapshot: &Snapshot,
 ) -> Result<Comparison, RpcError> {
     let node = Node::new(endpoints.clone());
-    let (block, newest_block) = (snapshot.block, node.tip().await?.height);
+    let block = snapshot.block;
+    let newest_block = node.tip().await?.height;
     let hash = if block <= newest_block { Some(node.hash_at(block).await?) } else { None };
-    if let Some(mismatch) = snapshot.block_mismatch(newest_block, hash.map(|it| it.to_string())) {
+    if let Some(mismatch) = snapshot.block_mismatch(newest_block, hash.map(|hash| hash.to_string()))
+    {
         return Ok(Comparison { newest_block, mismatches: vec![mismatch] });
     }
 
@@ -70,14 +73,17 @@ pub(crate) async fn compare(
     let checks: Vec<_> = coins.iter().map(|coin| coin_state(&node, &endpoints, *coin)).collect();
     let states: Vec<CoinState> = stream::iter(checks).buffered(CONCURRENCY).try_collect().await?;
 
-    let (mut mismatches, mut spent) = (Vec::new(), BTreeSet::new());
+    let mut mismatches = Vec::new();
+    let mut spent = BTreeSet::new();
     for ((address, Utxo { outpoint, value, height }), state) in coins.into_iter().zip(states) {
         match state {
             CoinState::Missing => mismatches.push(format!(
                 "block {height} has no output {outpoint} that pays {value} satoshi to {address}"
             )),
             CoinState::Unspent => {}
-            CoinState::Spent => spent.extend([outpoint]),
+            CoinState::Spent => {
+                spent.insert(outpoint);
+            }
         }
     }
 
@@ -108,8 +114,8 @@ async fn coin_state(
         return Ok(CoinState::Missing);
     }
     let params = &json!([coin.outpoint.txid.to_string(), coin.outpoint.vout, false]);
-    let is_unspent = |it: Endpoint| async move {
-        Ok(it.call::<Option<IgnoredAny>>("gettxout", params.clone()).await?.is_some())
+    let is_unspent = |endpoint: Endpoint| async move {
+        Ok(endpoint.call::<Option<IgnoredAny>>("gettxout", params.clone()).await?.is_some())
     };
     Ok(if endpoints.ranked(is_unspent).await? { CoinState::Unspent } else { CoinState::Spent })
 }
@@ -122,11 +128,11 @@ async fn funding_output(node: &Node, coin: Utxo) -> Result<Option<TxOut>, RpcErr
         // Only the block itself tells a missing transaction from a failing endpoint.
         Err(_) => {
             let transactions = block_at(node, height).await?.txdata;
-            transactions.into_iter().find(|it| it.compute_txid() == outpoint.txid)
+            transactions.into_iter().find(|tx| tx.compute_txid() == outpoint.txid)
         }
     };
     let index = usize::try_from(outpoint.vout).unwrap_or(usize::MAX);
-    Ok(transaction.and_then(|it| it.output.into_iter().nth(index)))
+    Ok(transaction.and_then(|tx| tx.output.into_iter().nth(index)))
 }
 
 /// Removes the outputs that the blocks after `block` spend, up to and including `last`.
@@ -140,7 +146,7 @@ async fn remove_later_spends(
         if outpoints.is_empty() {
             break;
         }
-        for input in block_at(node, height).await?.txdata.iter().flat_map(|it| &it.input) {
+        for input in block_at(node, height).await?.txdata.iter().flat_map(|tx| &tx.input) {
             outpoints.remove(&input.previous_output);
         }
     }

@@ -30,6 +30,13 @@ impl BlockId {
     }
 }
 
+/// The transactions that count as spending an output.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Spends {
+    Confirmed,
+    WithMempool,
+}
+
 /// The endpoints of a Bitcoin network.
 #[derive(Clone, Debug)]
 pub(super) struct Node(Endpoints);
@@ -96,6 +103,7 @@ pub(super) async fn identify(endpoint: Endpoint, chain: Chain) -> Result<bool, R
         // A private chain may have any genesis block, and may be idle for days.
         _ => return Ok(info.chain == "regtest"),
     };
+
     let genesis = block_hash(&endpoint, 0).await?;
     let is_known = networks.iter().any(|network| genesis_block(*network).block_hash() == genesis);
     if is_known && info.initialblockdownload {
@@ -121,7 +129,9 @@ impl Node {
     }
 
     pub(super) async fn height(&self) -> Result<u64, RpcError> {
-        self.0.ranked(|it| async move { it.call("getblockcount", json!([])).await }).await
+        self.0
+            .ranked(|endpoint| async move { endpoint.call("getblockcount", json!([])).await })
+            .await
     }
 
     /// Returns the highest block that a quorum of endpoints has.
@@ -131,16 +141,17 @@ impl Node {
     }
 
     pub(super) async fn hash_at(&self, height: u64) -> Result<BlockHash, RpcError> {
-        self.0.agreed(|it| async move { block_hash(&it, height).await }).await
+        self.0.agreed(|endpoint| async move { block_hash(&endpoint, height).await }).await
     }
 
     /// Downloads a block and verifies it against its hash.
     pub(super) async fn block(&self, hash: BlockHash) -> Result<Block, RpcError> {
-        let download = |it: Endpoint| async move {
-            let text = it.call::<String>("getblock", json!([hash.to_string(), 0])).await;
+        let download = |endpoint: Endpoint| async move {
+            let text = endpoint.call::<String>("getblock", json!([hash.to_string(), 0])).await;
             let block = deserialize_hex::<Block>(&text.map_err(fail_over)?).ok();
-            let block = block.filter(|it| it.block_hash() == hash && it.check_merkle_root());
-            block.ok_or_else(|| it.invalid("a block does not match its hash"))
+            let block =
+                block.filter(|block| block.block_hash() == hash && block.check_merkle_root());
+            block.ok_or_else(|| endpoint.invalid("a block does not match its hash"))
         };
         self.0.with_priority(Priority::Blocks).first(download).await
     }
@@ -151,37 +162,41 @@ impl Node {
         txid: Txid,
         height: u64,
     ) -> Result<Transaction, RpcError> {
-        let download = |it: Endpoint| async move {
-            let block = block_hash(&it, height).await.map_err(fail_over)?;
+        let download = |endpoint: Endpoint| async move {
+            let block = block_hash(&endpoint, height).await.map_err(fail_over)?;
             let params = json!([txid.to_string(), false, block.to_string()]);
-            let text = it.call::<String>("getrawtransaction", params).await.map_err(fail_over)?;
+            let text =
+                endpoint.call::<String>("getrawtransaction", params).await.map_err(fail_over)?;
             let found = deserialize_hex::<Transaction>(&text).ok();
-            let found = found.filter(|it| it.compute_txid() == txid);
-            found.ok_or_else(|| it.invalid("a transaction does not match its txid"))
+            let found = found.filter(|tx| tx.compute_txid() == txid);
+            found.ok_or_else(|| endpoint.invalid("a transaction does not match its txid"))
         };
         let mut transaction = self.0.first(download).await?;
         transaction.input.iter_mut().for_each(|input| input.witness.clear());
         Ok(transaction)
     }
 
-    /// Returns whether a quorum lacks an output. With `mempool`, unconfirmed spends count.
+    /// Returns whether a quorum lacks an output.
     pub(super) async fn is_spent(
         &self,
         outpoint: OutPoint,
-        mempool: bool,
+        spends: Spends,
     ) -> Result<bool, RpcError> {
-        self.0
-            .ranked(|it| async move { Ok(unspent(&it, outpoint, mempool).await?.is_none()) })
-            .await
+        let check = |endpoint: Endpoint| async move {
+            Ok(unspent(&endpoint, outpoint, spends).await?.is_none())
+        };
+        self.0.ranked(check).await
     }
 
     /// Returns whether a quorum has the coin at this depth, mature and unspent in the mempool.
     pub(super) async fn is_spendable(&self, coin: Coin, depth: u64) -> Result<bool, RpcError> {
-        let check = |it: Endpoint| async move {
-            Ok(unspent(&it, coin.outpoint, true).await?.is_some_and(|output| {
-                let depth = if output.coinbase { COINBASE_MATURITY } else { depth };
-                output.confirmations >= depth && satoshi(output.value) == Some(coin.value)
-            }))
+        let check = |endpoint: Endpoint| async move {
+            Ok(unspent(&endpoint, coin.outpoint, Spends::WithMempool).await?.is_some_and(
+                |output| {
+                    let depth = if output.coinbase { COINBASE_MATURITY } else { depth };
+                    output.confirmations >= depth && satoshi(output.value) == Some(coin.value)
+                },
+            ))
         };
         self.0.ranked(check).await
     }
@@ -197,8 +212,8 @@ impl Node {
         struct Fees {
             descendant: f64,
         }
-        let read = |it: Endpoint| async move {
-            match it.call::<Entry>("getmempoolentry", json!([txid.to_string()])).await {
+        let read = |endpoint: Endpoint| async move {
+            match endpoint.call::<Entry>("getmempoolentry", json!([txid.to_string()])).await {
                 Ok(entry) => Ok(satoshi(entry.fees.descendant)),
                 Err(error) if error.class() == ErrorClass::NotFound => Ok(None),
                 Err(error) => Err(error),
@@ -213,9 +228,9 @@ impl Node {
         &self,
         hash: BlockHash,
     ) -> Result<Option<Vec<TxOut>>, RpcError> {
-        let read = |it: Endpoint| async move {
+        let read = |endpoint: Endpoint| async move {
             let params = json!([hash.to_string(), 3]);
-            match it.call_within(VERBOSE_BLOCK_TIMEOUT, "getblock", params).await {
+            match endpoint.call_within(VERBOSE_BLOCK_TIMEOUT, "getblock", params).await {
                 Ok(block) => Ok(VerboseBlock::spent_outputs(block)),
                 // Another node behind a load balancer may have the block.
                 Err(error) if error.class() == ErrorClass::NotFound => Err(error),
@@ -237,13 +252,14 @@ pub(super) async fn block_hash(endpoint: &Endpoint, height: u64) -> Result<Block
 async fn unspent(
     endpoint: &Endpoint,
     outpoint: OutPoint,
-    mempool: bool,
+    spends: Spends,
 ) -> Result<Option<UnspentOutput>, RpcError> {
+    let mempool = spends == Spends::WithMempool;
     endpoint.call("gettxout", json!([outpoint.txid.to_string(), outpoint.vout, mempool])).await
 }
 
 pub(super) fn satoshi(btc: f64) -> Option<u64> {
-    Amount::from_btc(btc).ok().filter(|it| *it <= Amount::MAX_MONEY).map(Amount::to_sat)
+    Amount::from_btc(btc).ok().filter(|amount| *amount <= Amount::MAX_MONEY).map(Amount::to_sat)
 }
 
 /// Lets another endpoint answer whatever reason one gives, because it may be lying.

@@ -8,7 +8,6 @@ mod replacement;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
 };
 
 use ::bitcoin::{OutPoint, TxOut};
@@ -71,12 +70,28 @@ struct Batch<'a> {
     key: OutPoint,
     jobs: Vec<&'a Job>,
     /// Their attempts and cancellations, oldest first.
-    attempts: Vec<(&'a AttemptRecord, AttemptTransaction)>,
+    attempts: Vec<Attempt<'a>>,
+}
+
+/// An attempt with its decoded transaction.
+struct Attempt<'a> {
+    record: &'a AttemptRecord,
+    transaction: AttemptTransaction,
+}
+
+impl<'a> Attempt<'a> {
+    fn parse(record: &'a AttemptRecord) -> Option<Self> {
+        Some(Self { record, transaction: AttemptTransaction::parse(&record.transaction)? })
+    }
 }
 
 impl Batch<'_> {
     fn job_on_hold(&self) -> Option<&Job> {
         self.jobs.iter().copied().find(|job| job.is_on_hold)
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.jobs.iter().all(|job| job.is_abandoned)
     }
 
     fn is_pending(&self) -> bool {
@@ -92,13 +107,10 @@ impl Step<'_> {
 
     /// Counts on change that is in no block yet. Only its value is used.
     fn await_change(&mut self, value: Option<u64>) {
-        let coin = |value| Coin {
-            outpoint: OutPoint::null(),
-            value,
-            height: u64::MAX,
-            is_coinbase: false,
-        };
-        self.awaited.extend(value.map(coin));
+        if let Some(value) = value {
+            let outpoint = OutPoint::null();
+            self.awaited.push(Coin { outpoint, value, height: u64::MAX, is_coinbase: false });
+        }
     }
 
     /// Corrects the advice to wait for change. That of a batch on hold may never reach a block.
@@ -113,23 +125,19 @@ impl Step<'_> {
     }
 
     fn block(&mut self, jobs: &[&Job], obstacle: &Obstacle) {
-        for job in jobs {
-            obstacle.report(job, &mut self.plan);
-        }
+        obstacle.report_all(jobs.iter().copied(), &mut self.plan);
     }
 }
 
 impl BitcoinDriver {
     pub(super) async fn plan_attempts(&mut self, work: &Workload) -> Result<Plan, RpcError> {
         let batches = self.batches(work);
-        let open: BTreeSet<Digest> =
-            batches.iter().flat_map(|it| &it.attempts).map(|(record, _)| record.id).collect();
-        self.planner.first_heights.retain(|id, _| open.contains(id));
-        let finished = work.cancellations.iter().map(|it| it.id).filter(|id| !open.contains(id));
-        let mut plan = Plan { finished_cancellations: finished.collect(), ..Plan::default() };
+        let mut plan = Plan::default();
+        self.forget_finished(&batches, work, &mut plan);
+
         let ready = self.ready_jobs(work);
         let batch_wait_ms = to_ms(self.account.settings.batch_wait);
-        plan.next_plan_at = self.planner.waiting_since.map(|it| it.plus_ms(batch_wait_ms));
+        plan.next_plan_at = self.planner.waiting_since.map(|since| since.plus_ms(batch_wait_ms));
         let unspent = self.unspent_batches(&batches, work.monotonic_now, &mut plan);
         if unspent.is_empty() && ready.is_empty() {
             return Ok(plan);
@@ -139,34 +147,20 @@ impl BitcoinDriver {
         if !self.coins.update(&self.chain, tip).await? {
             let detail =
                 "an endpoint is scanning for the sender's coins, which takes minutes; wait";
-            for job in ready {
-                Obstacle::new(Problem::Queued, detail).report(job, &mut plan);
-            }
+            Obstacle::new(Problem::Queued, detail).report_all(ready, &mut plan);
             return Ok(Plan { next_plan_at: Some(work.monotonic_now), ..plan });
         }
-        self.planner.funding_sizes.retain(|coin, _| self.coins.get(coin).is_some());
-        let rates = self.fee_rates(tip).await?;
-        let coins = self.unreserved_coins(&batches, work.monotonic_now).into_iter();
-        let (free, awaited) = coins.partition(|coin| {
-            tip.confirmations_of(coin.height) >= self.coin_depth()
-                && coin.is_mature(tip)
-                && !self.planner.avoided.contains_key(&coin.outpoint)
-        });
-        let mut step = Step { work, tip, rates, free, awaited, plan };
-        for batch in batches.iter().filter(|batch| self.coins.get(&batch.key).is_some()) {
-            step.await_change(self.change_of(batch));
-        }
+        let mut step = self.begin_step(work, &batches, tip, plan).await?;
 
-        let on_hold = unspent.iter().find_map(|batch| batch.job_on_hold());
-        for batch in unspent {
+        for batch in &unspent {
             if let Some(held) = batch.job_on_hold() {
-                let others =
-                    Vec::from_iter(batch.jobs.iter().copied().filter(|job| !job.is_on_hold));
-                step.block(&others, &Obstacle::behind_relearnt(held));
+                let others = batch.jobs.iter().copied().filter(|job| !job.is_on_hold);
+                Obstacle::behind_relearnt(held).report_all(others, &mut step.plan);
             } else if let Err(obstacle) = self.continue_batch(batch, &mut step).await {
                 step.block(&batch.jobs, &obstacle);
             }
         }
+
         let pending = batches.iter().filter(|batch| batch.is_pending()).count();
         let capacity = self.account.settings.max_in_flight.saturating_sub(pending);
         let (consolidations, payments): (Vec<&Job>, Vec<&Job>) =
@@ -177,10 +171,48 @@ impl BitcoinDriver {
                 step.block(&[job], &obstacle);
             }
         }
-        if let Some(held) = on_hold {
+
+        if let Some(held) = unspent.iter().find_map(|batch| batch.job_on_hold()) {
             step.blame_missing_coins_on(held);
         }
         Ok(step.plan)
+    }
+
+    /// Forgets the attempts of batches that have ended, and lists their cancellations as finished.
+    fn forget_finished(&mut self, batches: &[Batch<'_>], work: &Workload, plan: &mut Plan) {
+        let attempts = batches.iter().flat_map(|batch| &batch.attempts);
+        let open: BTreeSet<Digest> = attempts.map(|attempt| attempt.record.id).collect();
+        self.planner.first_heights.retain(|id, _| open.contains(id));
+
+        let cancellations = work.cancellations.iter().map(|record| record.id);
+        plan.finished_cancellations.extend(cancellations.filter(|id| !open.contains(id)));
+    }
+
+    /// Reads the fee rates, and sorts the coins by whether they can be spent now.
+    async fn begin_step<'a>(
+        &mut self,
+        work: &'a Workload,
+        batches: &[Batch<'_>],
+        tip: BlockId,
+        plan: Plan,
+    ) -> Result<Step<'a>, RpcError> {
+        self.planner.funding_sizes.retain(|coin, _| self.coins.get(coin).is_some());
+        let rates = self.fee_rates(tip).await?;
+        let coins = self.unreserved_coins(batches, work.monotonic_now);
+        let (free, awaited) = coins.into_iter().partition(|coin| self.is_usable(coin, tip));
+
+        let mut step = Step { work, tip, rates, free, awaited, plan };
+        for batch in batches.iter().filter(|batch| self.coins.get(&batch.key).is_some()) {
+            step.await_change(self.change_of(batch));
+        }
+        Ok(step)
+    }
+
+    /// Returns whether a coin is deep enough and mature, and no earlier try has failed with it.
+    fn is_usable(&self, coin: &Coin, tip: BlockId) -> bool {
+        tip.confirmations_of(coin.height) >= self.coin_depth()
+            && coin.is_mature(tip)
+            && !self.planner.avoided.contains_key(&coin.outpoint)
     }
 
     async fn fee_rates(&self, tip: BlockId) -> Result<FeeRates, RpcError> {
@@ -202,8 +234,9 @@ impl BitcoinDriver {
                 plan.next_plan_at = Some(now);
             }
             match self.is_unspent(batch) {
-                Ok(is_unspent) => unspent.extend(is_unspent.then_some(batch)),
-                Err(obstacle) => batch.jobs.iter().for_each(|job| obstacle.report(job, plan)),
+                Ok(true) => unspent.push(batch),
+                Ok(false) => {}
+                Err(obstacle) => obstacle.report_all(batch.jobs.iter().copied(), plan),
             }
         }
         unspent
@@ -224,18 +257,22 @@ impl BitcoinDriver {
                 by_key.entry(key).or_default().push(job);
             }
         }
-        let parse = |it: &'a Arc<AttemptRecord>| {
-            Some((it.as_ref(), AttemptTransaction::parse(&it.transaction)?))
-        };
+
         let batch = |jobs: Vec<&'a Job>| {
             let key = conflict_outpoint(self.account.chain, jobs.first()?)?;
-            let records = jobs.iter().flat_map(|job| &job.attempts).map(|it| (it.id, it));
-            let records: BTreeMap<_, _> = records.collect();
-            let cancellations = work.cancellations.iter().filter_map(parse);
-            let mut attempts: Vec<_> = (records.into_values().filter_map(parse))
-                .chain(cancellations.filter(|(_, it)| it.inputs.contains(&key)))
+            // The jobs of a batch share their attempts.
+            let records: BTreeMap<Digest, &AttemptRecord> = jobs
+                .iter()
+                .flat_map(|job| &job.attempts)
+                .map(|record| (record.id, record.as_ref()))
                 .collect();
-            attempts.sort_by_key(|(record, _)| record.created_ms);
+            let mut attempts: Vec<_> = records.into_values().filter_map(Attempt::parse).collect();
+
+            let cancellations =
+                work.cancellations.iter().filter_map(|record| Attempt::parse(record));
+            attempts
+                .extend(cancellations.filter(|attempt| attempt.transaction.inputs.contains(&key)));
+            attempts.sort_by_key(|attempt| attempt.record.created_ms);
             Some(Batch { key, jobs, attempts })
         };
         by_key.into_values().filter_map(batch).collect()
@@ -245,7 +282,9 @@ impl BitcoinDriver {
     fn ready_jobs<'a>(&mut self, work: &'a Workload) -> Vec<&'a Job> {
         let jobs = work.jobs.iter().filter(|job| job.conflict_key.is_none() && job.may_attempt);
         let mut jobs: Vec<&Job> = jobs.collect();
-        let (state, settings) = (&mut self.planner, &self.account.settings);
+
+        let state = &mut self.planner;
+        let settings = &self.account.settings;
         let new = jobs.iter().filter(|job| !state.overdue.contains(&job.id)).count();
         let since = state.waiting_since.take().unwrap_or(work.monotonic_now);
         let has_waited = work.monotonic_now.ms_since(since) >= to_ms(settings.batch_wait);
@@ -261,17 +300,19 @@ impl BitcoinDriver {
     fn unreserved_coins(&mut self, batches: &[Batch<'_>], now: MonotonicTime) -> Vec<Coin> {
         let avoided = &mut self.planner.avoided;
         avoided.retain(|_, until| *until > now);
+
         let mut reserved = BTreeSet::new();
         for batch in batches {
-            for (record, attempt) in &batch.attempts {
+            for Attempt { record, transaction } in &batch.attempts {
                 if record.state == (AttemptState::Refused { is_conflict: true }) {
                     let until = now.plus_ms(AVOID_MS);
-                    avoided.extend(attempt.inputs.iter().map(|input| (*input, until)));
+                    avoided.extend(transaction.inputs.iter().map(|input| (*input, until)));
                 }
                 // Inputs stay reserved until the batch is final, because a reorg revives it.
-                reserved.extend(attempt.inputs.iter().copied());
+                reserved.extend(transaction.inputs.iter().copied());
             }
         }
+
         let mut coins: Vec<Coin> = self.coins.iter().copied().collect();
         coins.retain(|coin| coin.value > 0 && !reserved.contains(&coin.outpoint));
         coins.sort_by_key(|coin| Reverse(coin.value));
@@ -279,9 +320,9 @@ impl BitcoinDriver {
     }
 
     fn change_of(&self, batch: &Batch<'_>) -> Option<u64> {
-        let change = batch.attempts.last().and_then(|(it, tx)| tx.outputs.get(it.claims.len()));
-        let change = change.filter(|output| output.script_pubkey == self.keys.sender.script);
-        change.map(|output| output.value.to_sat())
+        let Attempt { record, transaction } = batch.attempts.last()?;
+        let change = transaction.outputs.get(record.claims.len())?;
+        (change.script_pubkey == self.keys.sender.script).then(|| change.value.to_sat())
     }
 
     /// Batches the jobs, and halves a batch that cannot be paid until the cause is isolated.
@@ -328,7 +369,7 @@ impl BitcoinDriver {
         let payments = payments(jobs)?;
         let spending = self.spending(&payments, step.fee_cap(jobs), step);
         match spending.select_above(self.fee_floor()) {
-            Ok(selection) => self.draft(jobs, &payments, (&selection, 0), step).await,
+            Ok(selection) => self.draft(jobs, &payments, &selection, 0, step).await,
             Err(obstacle) if obstacle.problem == Problem::FeeAboveCap => Err(obstacle),
             Err(obstacle) => Err(self.awaited_funds(&spending, step).unwrap_or(obstacle)),
         }
@@ -340,32 +381,38 @@ impl BitcoinDriver {
         all.sort_by_key(|coin| Reverse(coin.value));
         Spending { available: &all, fee_cap: u64::MAX, ..*spending }.select().ok()?;
 
-        let (avoided, others): (Vec<&Coin>, Vec<&Coin>) =
-            step.awaited.iter().partition(|it| self.planner.avoided.contains_key(&it.outpoint));
-        let (recent, immature): (Vec<&Coin>, Vec<&Coin>) =
-            others.into_iter().partition(|it| it.is_mature(step.tip));
-        let causes = [
-            (
-                total(recent),
-                format!("of change or new coins need {} confirmations", self.coin_depth()),
-            ),
-            (
-                total(immature),
-                format!("of immature coinbase outputs need {COINBASE_MATURITY} confirmations"),
-            ),
-            (
-                total(avoided),
-                "are used by another request or an unconfirmed transaction".to_owned(),
-            ),
-        ];
+        let mut recent = Vec::new();
+        let mut immature = Vec::new();
+        let mut avoided = Vec::new();
+        for coin in &step.awaited {
+            if self.planner.avoided.contains_key(&coin.outpoint) {
+                avoided.push(coin);
+            } else if coin.is_mature(step.tip) {
+                recent.push(coin);
+            } else {
+                immature.push(coin);
+            }
+        }
 
-        let causes = causes.iter().filter(|(value, _)| *value > 0);
-        let causes: Vec<_> =
-            causes.map(|(value, cause)| format!("{value} satoshi {cause}")).collect();
-        Some(Obstacle::new(
-            Problem::AwaitingConfirmations,
-            format!("{}; wait", causes.join(", and ")),
-        ))
+        let mut causes = Vec::new();
+        let mut add_cause = |coins: Vec<&Coin>, cause: &str| {
+            let value = total(coins);
+            if value > 0 {
+                causes.push(format!("{value} satoshi {cause}"));
+            }
+        };
+        add_cause(
+            recent,
+            &format!("of change or new coins need {} confirmations", self.coin_depth()),
+        );
+        add_cause(
+            immature,
+            &format!("of immature coinbase outputs need {COINBASE_MATURITY} confirmations"),
+        );
+        add_cause(avoided, "are used by another request or an unconfirmed transaction");
+
+        let detail = format!("{}; wait", causes.join(", and "));
+        Some(Obstacle::new(Problem::AwaitingConfirmations, detail))
     }
 
     fn spending<'a>(
@@ -389,8 +436,8 @@ impl BitcoinDriver {
 
 fn payments(jobs: &[&Job]) -> Result<Vec<TxOut>, Obstacle> {
     let payment = |job: &&Job| {
-        let output =
-            payment_output(job).filter(|it| it.value >= it.script_pubkey.minimal_non_dust());
+        let output = payment_output(job)
+            .filter(|output| output.value >= output.script_pubkey.minimal_non_dust());
         let detail =
             "the amount is below the dust limit of the recipient's address; cancel the transfer";
         output.ok_or_else(|| Obstacle::new(Problem::WouldRevert, detail))

@@ -65,14 +65,16 @@ impl Node {
     ) -> Result<ScannedCoins, RpcError> {
         let descriptors = scripts.iter().map(|script| format!("raw({})", script.to_hex_string()));
         let params = &json!(["start", Vec::from_iter(descriptors)]);
-        let scan = |it: Endpoint| async move {
-            it.check_identity().await?;
-            let reply = scan_when_idle(&it, params).await.map_err(fail_over)?;
-            reply.into_coins(&it).await.map_err(fail_over)
+        let scan = |endpoint: Endpoint| async move {
+            endpoint.check_identity().await?;
+            let reply = scan_when_idle(&endpoint, params).await.map_err(fail_over)?;
+            reply.into_coins(&endpoint).await.map_err(fail_over)
         };
+
         let mut order = Vec::from_iter(self.endpoints().iter());
         let start = index.checked_rem(order.len()).unwrap_or(0);
         order.rotate_left(start);
+
         let mut errors = Vec::new();
         for endpoint in order {
             match scan(endpoint.with_priority(Priority::Search)).await {
@@ -126,22 +128,24 @@ async fn scan_or_abort(
 impl ScanReply {
     async fn into_coins(self, endpoint: &Endpoint) -> Result<ScannedCoins, RpcError> {
         let coinbases = self.unmarked_coinbases(endpoint).await?;
-        let add = |mut all: BTreeMap<ScriptBuf, Vec<Coin>>, it: Unspent| {
-            let txid = it.txid.parse().ok()?;
-            let coin = Coin {
-                outpoint: OutPoint { txid, vout: it.vout },
-                value: satoshi(it.amount)?,
-                height: it.height,
-                is_coinbase: it.coinbase.unwrap_or_else(|| coinbases.contains(&txid)),
-            };
-            all.entry(ScriptBuf::from_hex(&it.script).ok()?).or_default().push(coin);
-            Some(all)
-        };
-        let coins = self.unspents.into_iter().try_fold(BTreeMap::new(), add);
-        match (self.success, self.bestblock.parse(), coins) {
-            (true, Ok(hash), Some(coins)) => Ok((BlockId { height: self.height, hash }, coins)),
-            _ => Err(endpoint.invalid("scantxoutset was aborted or is malformed")),
+        let malformed = || endpoint.invalid("scantxoutset was aborted or is malformed");
+        if !self.success {
+            return Err(malformed());
         }
+        let hash = self.bestblock.parse().map_err(|_| malformed())?;
+
+        let mut coins: BTreeMap<ScriptBuf, Vec<Coin>> = BTreeMap::new();
+        for unspent in self.unspents {
+            let txid = unspent.txid.parse().map_err(|_| malformed())?;
+            let script = ScriptBuf::from_hex(&unspent.script).map_err(|_| malformed())?;
+            coins.entry(script).or_default().push(Coin {
+                outpoint: OutPoint { txid, vout: unspent.vout },
+                value: satoshi(unspent.amount).ok_or_else(malformed)?,
+                height: unspent.height,
+                is_coinbase: unspent.coinbase.unwrap_or_else(|| coinbases.contains(&txid)),
+            });
+        }
+        Ok((BlockId { height: self.height, hash }, coins))
     }
 
     /// Returns the coinbase txid of each block with a coin that may be immature without a mark.
@@ -151,8 +155,10 @@ impl ScanReply {
             tx: Vec<String>,
         }
         let recent = self.height.saturating_sub(COINBASE_MATURITY)..=self.height;
-        let unmarked = self.unspents.iter().filter(|it| it.coinbase.is_none()).map(|it| it.height);
+        let unmarked =
+            self.unspents.iter().filter(|coin| coin.coinbase.is_none()).map(|coin| coin.height);
         let heights: BTreeSet<u64> = unmarked.filter(|height| recent.contains(height)).collect();
+
         let mut coinbases = BTreeSet::new();
         for height in heights {
             let hash = block_hash(endpoint, height).await?;

@@ -17,10 +17,17 @@ type ScanResult = Result<(BlockId, Vec<Coin>), RpcError>;
 /// Receives the confirmed coins of a script, and the block at which one endpoint read them.
 pub(super) type PendingScan = oneshot::Receiver<ScanResult>;
 
+/// A script that waits for a scan.
+struct ScanRequest {
+    script: ScriptBuf,
+    earlier_scans: usize,
+    reply: oneshot::Sender<ScanResult>,
+}
+
 /// The scripts of one chain that wait for a scan.
 #[derive(Default)]
 pub(super) struct ScanQueue {
-    waiting: Mutex<Vec<(ScriptBuf, usize, oneshot::Sender<ScanResult>)>>,
+    waiting: Mutex<Vec<ScanRequest>>,
     running: Mutex<()>,
 }
 
@@ -35,7 +42,7 @@ impl ScanQueue {
     ) -> PendingScan {
         let (reply, result) = oneshot::channel();
         tokio::spawn(async move {
-            self.waiting.lock().await.push((script, earlier_scans, reply));
+            self.waiting.lock().await.push(ScanRequest { script, earlier_scans, reply });
             self.scan_waiting(&node).await;
         });
         result
@@ -45,13 +52,14 @@ impl ScanQueue {
         let _running = self.running.lock().await;
         let requests: Vec<_> =
             self.waiting.lock().await.extract_if(.., |_| true).take(MAX_SCRIPTS).collect();
-        let Some(index) = requests.iter().map(|(_, earlier_scans, _)| *earlier_scans).max() else {
+        let Some(index) = requests.iter().map(|request| request.earlier_scans).max() else {
             return;
         };
+
         let scripts: Vec<&Script> =
-            requests.iter().map(|(script, ..)| script.as_script()).collect();
+            requests.iter().map(|request| request.script.as_script()).collect();
         let found = node.scan_from(index, &scripts).await;
-        for (script, _, reply) in requests {
+        for ScanRequest { script, reply, .. } in requests {
             let result = match &found {
                 Ok((block, coins)) => Ok((*block, coins.get(&script).cloned().unwrap_or_default())),
                 Err(error) => Err(error.clone()),

@@ -70,7 +70,8 @@ impl Spending<'_> {
     /// Adds the smallest coin that suffices, or else the largest ones, which leaves as many coins as
     /// possible for concurrent batches.
     pub(super) fn select(&self) -> Result<Selection, Obstacle> {
-        let amount = self.payments.iter().fold(0, |sum, it| it.value.to_sat().saturating_add(sum));
+        let amount =
+            self.payments.iter().map(|output| output.value.to_sat()).fold(0, u64::saturating_add);
         let required = total(self.required);
         let balance = required.saturating_add(total(self.available));
         // The upper bound keeps the library's arithmetic from overflowing.
@@ -106,7 +107,8 @@ impl Spending<'_> {
             selector.select(index);
         }
 
-        let outputs = self.payments.iter().map(|it| (it.weight().to_wu(), it.value.to_sat()));
+        let outputs =
+            self.payments.iter().map(|output| (output.weight().to_wu(), output.value.to_sat()));
         let target = Target {
             fee: TargetFee { rate: fee_rate(self.rate), replace: self.replaces.map(Replace::from) },
             outputs: TargetOutputs::fund_outputs(outputs),
@@ -120,9 +122,9 @@ impl Spending<'_> {
         };
         let policy = ChangePolicy::min_value(weights, change.value.to_sat());
 
-        selector.select_until(|it| {
-            let has_output = !self.payments.is_empty() || it.drain(target, policy).is_some();
-            has_output && it.is_target_met(target)
+        selector.select_until(|selected| {
+            let has_output = !self.payments.is_empty() || selected.drain(target, policy).is_some();
+            has_output && selected.is_target_met(target)
         })?;
 
         let drain = selector.drain(target, policy);

@@ -9,7 +9,7 @@ use std::{
 use ::bitcoin::{Block, BlockHash, OutPoint, Transaction};
 
 use super::{
-    node::BlockId,
+    node::{BlockId, Spends},
     shared_chain::{CACHED_BLOCKS, SharedChain},
 };
 use crate::rpc::RpcError;
@@ -19,9 +19,15 @@ const TIME_MARGIN_MS: u64 = 6 * 60 * 60 * 1000;
 /// The time for which the state of a key is kept after its last update.
 const RETENTION: Duration = Duration::from_secs(60 * 60);
 
-/// The blocks that do not spend a key, each with its parent and its time in milliseconds. Keyed by
-/// hash, they stay valid after a reorg.
-type SearchedBlocks = BTreeMap<BlockHash, (BlockHash, u64)>;
+/// The blocks that do not spend a key. Keyed by hash, they stay valid after a reorg.
+type SearchedBlocks = BTreeMap<BlockHash, BlockLink>;
+
+/// The parts of a header with which a search continues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BlockLink {
+    parent: BlockHash,
+    time_ms: u64,
+}
 
 /// A confirmed transaction that spends a conflict key.
 #[derive(Debug)]
@@ -70,7 +76,7 @@ impl SpendFinder {
                 }
                 _ => false,
             };
-            let is_spent = is_confirmed || chain.node.is_spent(*key, false).await?;
+            let is_spent = is_confirmed || chain.node.is_spent(*key, Spends::Confirmed).await?;
 
             let state = match self.keys.remove(key).map(|(state, _)| state) {
                 Some(state) if is_confirmed => state,
@@ -93,7 +99,7 @@ impl SpendFinder {
             self.search(chain, newest, wanted).await?;
             // Each spend is verified against one of the two tips, which may be on different
             // branches. Only the lower one overstates no spend's depth.
-            tip = std::cmp::min_by_key(tip, newest, |it| it.height);
+            tip = std::cmp::min_by_key(tip, newest, |block| block.height);
         }
         Ok(tip)
     }
@@ -105,10 +111,12 @@ impl SpendFinder {
         tip: BlockId,
         mut wanted: BTreeMap<OutPoint, u64>,
     ) -> Result<(), RpcError> {
-        let (mut cursor, mut downloads) = (tip, 0..CACHED_BLOCKS);
+        let mut cursor = tip;
+        let mut downloads = 0..CACHED_BLOCKS;
         while !wanted.is_empty() {
+            // A block is downloaded unless every wanted key has been searched in it.
             let links = wanted.keys().map(|key| self.searched(key)?.get(&cursor.hash).copied());
-            let (parent, time_ms) = match links.min().flatten() {
+            let BlockLink { parent, time_ms } = match links.min().flatten() {
                 Some(link) => link,
                 None if downloads.next().is_none() => break,
                 None => self.read(&*chain.block(cursor.hash).await?, cursor, &mut wanted),
@@ -142,7 +150,7 @@ impl SpendFinder {
         block: &Block,
         id: BlockId,
         wanted: &mut BTreeMap<OutPoint, u64>,
-    ) -> (BlockHash, u64) {
+    ) -> BlockLink {
         for transaction in &block.txdata {
             let inputs = transaction.input.iter().map(|input| input.previous_output);
             let spent: BTreeSet<_> = inputs.filter(|key| wanted.remove(key).is_some()).collect();
@@ -151,7 +159,9 @@ impl SpendFinder {
                 self.keys.insert(key, (KeyState::Spent(spend), Instant::now()));
             }
         }
-        let link = (block.header.prev_blockhash, u64::from(block.header.time).saturating_mul(1000));
+
+        let time_ms = u64::from(block.header.time).saturating_mul(1000);
+        let link = BlockLink { parent: block.header.prev_blockhash, time_ms };
         for key in wanted.keys() {
             if let Some((KeyState::Searching(searched), _)) = self.keys.get_mut(key) {
                 searched.insert(id.hash, link);

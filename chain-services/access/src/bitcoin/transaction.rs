@@ -140,8 +140,8 @@ impl Keys {
             output: payments.iter().cloned().chain(change_output).collect(),
         };
 
-        let mut psbt =
-            Psbt::from_unsigned_tx(unsigned).map_err(|it| RpcError::Invalid(it.to_string()))?;
+        let mut psbt = Psbt::from_unsigned_tx(unsigned)
+            .map_err(|error| RpcError::Invalid(error.to_string()))?;
         psbt.inputs = selection.coins.iter().map(input).collect();
         match psbt.outputs.get_mut(payments.len()) {
             Some(output) if change.script.is_p2tr() => {
@@ -158,7 +158,9 @@ impl Keys {
 impl AttemptTransaction {
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         let Psbt { unsigned_tx, inputs, .. } = Psbt::deserialize(bytes).ok()?;
-        let outpoints: Vec<_> = unsigned_tx.input.iter().map(|it| it.previous_output).collect();
+        let outpoints: Vec<_> =
+            unsigned_tx.input.iter().map(|input| input.previous_output).collect();
+
         // `Psbt::fee` panics if an index is outside its previous transaction.
         let mut fee = Amount::ZERO;
         for (input, outpoint) in inputs.iter().zip(&outpoints) {
@@ -167,7 +169,11 @@ impl AttemptTransaction {
             });
             fee = fee.checked_add(spent?.value)?;
         }
-        let fee = unsigned_tx.output.iter().try_fold(fee, |rest, it| rest.checked_sub(it.value))?;
+        let fee = unsigned_tx
+            .output
+            .iter()
+            .try_fold(fee, |rest, output| rest.checked_sub(output.value))?;
+
         Some(Self {
             txid: unsigned_tx.compute_txid(),
             details: outpoints.iter().copied().zip(inputs).collect(),

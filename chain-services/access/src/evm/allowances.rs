@@ -113,8 +113,9 @@ pub struct Allowance {
     /// Whether the policy knows the token.
     pub is_known: bool,
     grant: Grant,
-    /// The selector of the wallet, and its address.
-    owner: (String, Address),
+    /// The selector of the wallet.
+    wallet: String,
+    owner: Address,
 }
 
 impl Allowance {
@@ -196,6 +197,7 @@ impl Grant {
                 Collection::isApprovedForAllCall { owner, operator: spender }.abi_encode()
             }
         };
+
         let output = read(&endpoint, self.contract(), input, height).await?.unwrap_or_default();
         let mut words = output.as_chunks::<32>().0.iter().copied().map(U256::from_be_bytes);
         let amount = words.next().unwrap_or_default();
@@ -257,10 +259,10 @@ impl Allowances {
         from_block: Option<u64>,
     ) -> Result<Self, ChainError> {
         let (settings, endpoints) = access.open(chain)?;
-        let found =
-            Self::new(chain, &endpoints, from_block.unwrap_or(settings.allowances_from_block));
-        let mut found =
-            found.ok_or_else(|| ChainError::Invalid(format!("{chain} is not an EVM chain")))?;
+        let from_block = from_block.unwrap_or(settings.allowances_from_block);
+        let Some(mut found) = Self::new(chain, &endpoints, from_block) else {
+            return Err(ChainError::Invalid(format!("{chain} is not an EVM chain")));
+        };
         found.restore(wallets, SavedScans::new());
         Ok(found)
     }
@@ -280,8 +282,9 @@ impl Allowances {
 
     /// Sets the wallets that are searched, each from its saved position if it has one.
     pub fn restore(&mut self, wallets: &[Wallet], mut saved: SavedScans) {
-        let own = wallets.iter().filter(|it| Chain::parse(&it.chain).ok() == Some(self.chain()));
-        let owners: BTreeSet<Address> = own.filter_map(|it| owner_of(it).ok()).collect();
+        let own =
+            wallets.iter().filter(|wallet| Chain::parse(&wallet.chain).ok() == Some(self.chain()));
+        let owners: BTreeSet<Address> = own.filter_map(|wallet| owner_of(wallet).ok()).collect();
         for scan in &mut self.scans {
             let state = |owner: &Address| {
                 let key = (scan.endpoint.name().to_owned(), owner.into_array());
@@ -305,8 +308,8 @@ impl Allowances {
     /// Returns whether a wallet's address has code, which an EIP-7702 delegation gives it.
     pub async fn has_code(&self, wallet: &Wallet) -> Result<bool, ChainError> {
         let params = &json!([owner_of(wallet)?, "latest"]);
-        let ask = |it: Endpoint| async move {
-            Ok(!it.call::<Bytes>("eth_getCode", params.clone()).await?.is_empty())
+        let ask = |endpoint: Endpoint| async move {
+            Ok(!endpoint.call::<Bytes>("eth_getCode", params.clone()).await?.is_empty())
         };
         Ok(self.endpoints.ranked(ask).await?)
     }
@@ -325,7 +328,7 @@ impl Allowances {
         let scans: Vec<_> = self
             .scans
             .iter_mut()
-            .map(|it| it.advance(&request, last(it.endpoint.name())))
+            .map(|scan| scan.advance(&request, last(scan.endpoint.name())))
             .collect();
         join_all(scans).await
     }
@@ -337,12 +340,12 @@ impl Allowances {
 
     /// Returns whether a quorum of endpoints has searched a wallet's events up to a block.
     pub fn is_searched(&self, wallet: &Wallet, block: u64) -> bool {
-        self.scans_of(wallet).filter(|it| it.next > block).count() >= self.endpoints.quorum()
+        self.scans_of(wallet).filter(|scan| scan.next > block).count() >= self.endpoints.quorum()
     }
 
     /// Returns whether a known token has reported an approval of a wallet after a block.
     pub fn has_changed(&self, wallet: &Wallet, block: u64) -> bool {
-        self.scans_of(wallet).any(|it| it.changed_at > block)
+        self.scans_of(wallet).any(|scan| scan.changed_at > block)
     }
 
     /// Returns a wallet's current allowances. `progress` gets the last block searched and the newest
@@ -357,10 +360,12 @@ impl Allowances {
         progress: &'a (dyn Fn(u64, u64) + Sync),
     ) -> BoxFuture<'a, Result<AllowanceList, ChainError>> {
         Box::pin(async move {
-            let (owner, block) = (owner_of(wallet)?, height(&self.endpoints).await?);
+            let owner = owner_of(wallet)?;
+            let block = height(&self.endpoints).await?;
             for scan in &mut self.scans {
                 scan.owners.entry(owner).or_default();
             }
+
             let results = self.search(policy, &|_| block, None, progress).await;
             match results.into_iter().find_map(Result::err) {
                 Some(error) if !self.is_searched(wallet, block) => Err(error.into()),
@@ -376,15 +381,17 @@ impl Allowances {
         policy: &Document,
         block: u64,
     ) -> Result<AllowanceList, ChainError> {
-        let (owner, tokens) = (owner_of(wallet)?, known_tokens(policy, self.chain()));
-        let grants = self.scans_of(wallet).flat_map(|it| it.known.union(&it.unknown)).copied();
+        let owner = owner_of(wallet)?;
+        let tokens = known_tokens(policy, self.chain());
+        let grants =
+            self.scans_of(wallet).flat_map(|scan| scan.known.union(&scan.unknown)).copied();
         let mut grants = Vec::from_iter(BTreeSet::from_iter(grants));
-        grants.sort_by_key(|it| !it.is_among(&tokens));
-        let omitted = self.scans_of(wallet).any(|it| it.overflowed_with.is_some()).into();
+        grants.sort_by_key(|grant| !grant.is_among(&tokens));
+        let omitted = self.scans_of(wallet).any(|scan| scan.overflowed_with.is_some()).into();
         let mut list = AllowanceList { block, allowances: Vec::new(), omitted };
 
         let read = |grant: Grant| async move {
-            (grant, self.endpoints.ranked(move |it| grant.read(it, owner, block)).await)
+            (grant, self.endpoints.ranked(move |endpoint| grant.read(endpoint, owner, block)).await)
         };
         let reads: Vec<_> = grants.into_iter().map(read).collect();
         let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
@@ -409,7 +416,8 @@ impl Allowances {
                     expires_ms: Some(expires_ms).filter(|ms| *ms <= MAX_INSTANT_MS),
                     is_known,
                     grant,
-                    owner: (wallet.id.clone(), owner),
+                    wallet: wallet.id.clone(),
+                    owner,
                 });
             }
         }
@@ -422,9 +430,10 @@ impl Allowances {
         policy: &Document,
         allowance: &'a Allowance,
     ) -> Result<RevocationDraft<'a>, ChainError> {
-        let ((selector, address), call) = (&allowance.owner, allowance.grant.revocation());
+        let selector = &allowance.wallet;
+        let call = allowance.grant.revocation();
         let endpoints = self.endpoints.with_priority(Priority::Tracking);
-        let reader = ChainReader { endpoints, address: *address, confirmations: None };
+        let reader = ChainReader { endpoints, address: allowance.owner, confirmations: None };
         let height = reader.height().await?;
         let gas = match reader.simulate(&call, height).await? {
             Simulation::Uses(gas) => gas.saturating_add(gas / 4),
@@ -432,6 +441,7 @@ impl Allowances {
                 return Err(ChainError::Invalid(format!("the revocation would fail: {cause}")));
             }
         };
+
         let wallet =
             WalletId::parse(wallet_id(selector)).ok().and_then(|id| policy.wallets().get(&id));
         let cap = wallet.and_then(|wallet| to_u256(wallet.max_fee).checked_div(U256::from(gas)));
@@ -439,6 +449,7 @@ impl Allowances {
             reader.market(height, 0).await?.offer(None, cap.unwrap_or_default().saturating_to());
         let too_high = "the fee would exceed the wallet's max_fee; try again when fees are lower";
         let fees = fees.ok_or_else(|| ChainError::Invalid(too_high.to_owned()))?;
+
         let nonce = reader.nonce(BlockNumberOrTag::Pending).await?;
         let raw_tx = UnsignedTransaction { nonce, gas, fees, call }.encode(self.chain_id);
         Ok(RevocationDraft { wallet: selector, nonce, raw_tx })
@@ -446,7 +457,7 @@ impl Allowances {
 
     /// Broadcasts a signed revocation and returns its transaction hash.
     pub async fn broadcast(&self, signed: &[u8]) -> Result<String, RpcError> {
-        self.endpoints.any(|it| super::broadcast(it, signed.to_vec())).await?;
+        self.endpoints.any(|endpoint| super::broadcast(endpoint, signed.to_vec())).await?;
         Ok(transaction_hash(self.chain(), signed).unwrap_or_default())
     }
 }

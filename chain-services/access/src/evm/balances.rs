@@ -88,12 +88,13 @@ impl EvmBalances {
         let by_hash = at.hash.as_ref().map(|hash| json!({"blockHash": hash}));
         let block = &by_hash.unwrap_or_else(|| json!(U64::from(at.height)));
 
-        let (mut amounts, mut heights) = (Vec::with_capacity(queries.len()), Vec::new());
+        let mut amounts = Vec::with_capacity(queries.len());
+        let mut heights = Vec::new();
         let mut limit = self.limit();
         while let Some(rest @ [first, ..]) = queries.get(amounts.len()..) {
             if limit <= 1 {
                 let (span, found) = self.read_plainly(rest, block, at.height).await?;
-                heights.extend(<[u64; 2]>::from(span.into_inner()));
+                heights.extend([*span.start(), *span.end()]);
                 amounts.extend(found);
                 break;
             }
@@ -118,10 +119,10 @@ impl EvmBalances {
             *self.limit.lock() = Some((Instant::now(), limit.max(1)));
         }
 
-        let [low, high] = [heights.iter().min(), heights.iter().max()];
-        let heights = *low.unwrap_or(&at.height)..=*high.unwrap_or(&at.height);
-        let hash = at.hash.clone().filter(|_| heights == (at.height..=at.height));
-        Ok(Reading { heights, hash, amounts })
+        let low = heights.iter().copied().min().unwrap_or(at.height);
+        let high = heights.iter().copied().max().unwrap_or(at.height);
+        let hash = if low == at.height && high == at.height { at.hash.clone() } else { None };
+        Ok(Reading { heights: low..=high, hash, amounts })
     }
 
     /// Reads each balance with a call of its own. Also returns the heights between which they lie.
@@ -146,14 +147,16 @@ impl EvmBalances {
         queries: &[BalanceQuery],
         block: &Value,
     ) -> Result<Vec<Option<Amount>>, RpcError> {
-        let reads = Vec::from_iter(queries.iter().map(|it| self.read_one(*it, block)));
+        let reads = Vec::from_iter(queries.iter().map(|query| self.read_one(*query, block)));
         stream::iter(reads).buffered(CONCURRENCY).try_collect().await
     }
 
     /// Returns whether a plain call gets an answer for a block that does not exist.
     async fn ignores_blocks(&self) -> Result<bool, RpcError> {
         let known = *self.ignores_blocks.lock();
-        if let Some((_, ignores)) = known.filter(|(at, _)| at.elapsed() < LIMIT_LIFETIME) {
+        if let Some((at, ignores)) = known
+            && at.elapsed() < LIMIT_LIFETIME
+        {
             return Ok(ignores);
         }
 
@@ -174,8 +177,10 @@ impl EvmBalances {
     }
 
     fn limit(&self) -> usize {
-        let limit = *self.limit.lock();
-        limit.filter(|(at, _)| at.elapsed() < LIMIT_LIFETIME).map_or(MAX_BALANCES, |(_, it)| it)
+        match *self.limit.lock() {
+            Some((at, limit)) if at.elapsed() < LIMIT_LIFETIME => limit,
+            _ => MAX_BALANCES,
+        }
     }
 
     /// Repeats a refused batch, because a load balancer may have chosen a node without the block.

@@ -25,13 +25,13 @@ use serde_json::{json, value::RawValue};
 
 pub(super) use self::receipts::block_receipts;
 use self::{
-    receipts::{Execution, ReceiptReader},
+    receipts::{BlockResults, Execution, ReceiptReader},
     unreadable::add_unreadable,
 };
 use super::{
     chain::header,
     fields,
-    logs::{TokenTransfer, account},
+    logs::{TokenTransfer, account, token_at},
     transaction::to_amount,
 };
 use crate::{
@@ -92,16 +92,21 @@ struct Withdrawal {
 impl Withdrawal {
     fn payout(&self) -> Option<InnerTransfer> {
         let wei = self.amount.unwrap_or_default().saturating_mul(U256::from(WEI_PER_GWEI));
-        let (nobody, to) = (account(Address::ZERO), account(self.address?));
-        let (transaction, amount) = (String::new(), to_amount(wei));
-        Some(InnerTransfer { transaction, origin: nobody, from: nobody, to, amount })
+        let nobody = account(Address::ZERO);
+        Some(InnerTransfer {
+            transaction: String::new(),
+            origin: nobody,
+            from: nobody,
+            to: account(self.address?),
+            amount: to_amount(wei),
+        })
     }
 }
 
 impl FullBlock {
     /// Returns the bloom filter of its logs. A missing one rules nothing out.
     fn bloom(&self) -> Bloom {
-        let bloom = self.logs_bloom.as_ref().and_then(|it| Bloom::try_from(it.as_ref()).ok());
+        let bloom = self.logs_bloom.as_ref().and_then(|bytes| Bloom::try_from(bytes.as_ref()).ok());
         bloom.unwrap_or(Bloom::repeat_byte(0xff))
     }
 }
@@ -146,20 +151,21 @@ impl Transaction<'_> {
     }
 
     fn add_coin_changes(&self, execution: Execution, log: &mut ChangeLog<'_>) {
-        let (from, kind) = (account(self.from), self.kind.map_or(0, |kind| kind.to()));
+        let from = account(self.from);
+        let kind = self.kind.map_or(0, |kind| kind.to());
         let (minted, fee) = match kind {
             OP_DEPOSIT_TYPE => (self.mint, U256::ZERO),
             ARBITRUM_DEPOSIT_TYPE => (self.value, U256::ZERO),
             _ => (None, execution.fee.total(kind, self.gas_price)),
         };
+
         let minted = (Asset::Native, to_amount(minted.unwrap_or_default()).into());
         log.add(from, minted, Cause::Transfer, None, None);
         if execution.has_succeeded && self.to != Some(self.from) {
             log.add_transfer((from, self.to.map(account)), (Asset::Native, self.coins()));
         }
         if let Some((token, change)) = execution.wrapped {
-            let (asset, contract) = (Asset::Erc20(token.into_array()), account(token));
-            log.add(from, (asset, change), Cause::Transfer, Some(contract), None);
+            log.add(from, (token_at(token), change), Cause::Transfer, Some(account(token)), None);
         }
         log.add_fee(from, to_amount(fee));
     }
@@ -171,15 +177,14 @@ impl Transaction<'_> {
         let mut scales = (0..=MAX_DECIMALS).filter_map(|power| 10_u64.checked_pow(power));
         parties == Some((event.from, event.to))
             && directory.has(event.to)
-            && scales.any(|it| self.coins().scaled_floor(1, it) == Some(event.value.1))
+            && scales.any(|scale| self.coins().scaled_floor(1, scale) == Some(event.amount))
     }
 
     /// Returns the watched addresses in its input.
     fn mentions(&self, scanner: &MentionScanner<'_>) -> Vec<ChainAddress> {
         let digits = self.input.map_or("", |json| json.get().trim_matches('"'));
         let input = alloy_primitives::hex::decode(digits).unwrap_or_default();
-        let is_token =
-            |to: Address| scanner.directory.tokens.contains(&Asset::Erc20(to.into_array()));
+        let is_token = |to: Address| scanner.directory.tokens.contains(&token_at(to));
         if is_token_transfer(&input) && self.to.is_some_and(is_token) {
             return Vec::new();
         }
@@ -189,7 +194,8 @@ impl Transaction<'_> {
 
 /// Returns the account that signed an authorisation.
 fn authority(authorization: &SignedAuthorization) -> Option<Address> {
-    let compact = [authorization.r(), authorization.s()].map(|it| it.to_be_bytes::<32>()).concat();
+    let compact =
+        [authorization.r(), authorization.s()].map(|part| part.to_be_bytes::<32>()).concat();
     let id = RecoveryId::from_i32(authorization.y_parity().into()).ok()?;
     let signature = RecoverableSignature::from_compact(&compact, id).ok()?;
     let message = Message::from_digest(authorization.signature_hash().0);
@@ -206,9 +212,10 @@ fn own_transaction(
     tokens: &[TokenTransfer],
 ) -> Movement {
     let from = account(tx.from);
-    let sent = || tokens.iter().filter(|it| it.from == from);
+    let sent = || tokens.iter().filter(|transfer| transfer.from == from);
     let coins = (Asset::Native, tx.coins());
-    let recipients = sent().map(|it| it.to).chain(tx.to.map(account));
+    let recipients = sent().map(|transfer| transfer.to).chain(tx.to.map(account));
+
     let parsed = serde_json::from_str::<TxEnvelope>(json.get()).ok();
     // Nodes sign no other types. Rollups add transactions that carry no signature.
     let is_unsignable_type = !SIGNED_TYPES.contains(&tx.kind.map_or(0, |kind| kind.to()))
@@ -218,7 +225,7 @@ fn own_transaction(
     } else {
         MovementKind::Opaque
     };
-    let value = sent().next().map_or(coins, |it| it.value);
+    let value = sent().next().map_or(coins, |transfer| (transfer.asset, transfer.amount));
     Movement {
         exact: parsed.map(|tx| fingerprint(chain, tx.signature_hash().as_slice())),
         ..Movement::new(kind, from, &tx.hash.to_string(), value, recipients)
@@ -233,8 +240,16 @@ pub struct EvmBlocks {
     confirmations: Option<u64>,
     /// The number of polls that skip the final block after one has read it.
     finality_skips: u32,
-    /// The height and hash of the last final block that was read, and the remaining skips.
-    finality: Mutex<((u64, B256), u32)>,
+    finality: Mutex<LastFinal>,
+}
+
+/// The last final block that was read.
+#[derive(Clone, Copy, Default)]
+struct LastFinal {
+    height: u64,
+    hash: B256,
+    /// The polls that still use it.
+    skips_left: u32,
 }
 
 impl EvmBlocks {
@@ -259,7 +274,7 @@ impl EvmBlocks {
     /// Reads the newest block, and at intervals the final one.
     pub async fn head(&self) -> Result<Head, RpcError> {
         let (finalized, finality) = if self.confirmations.is_none() {
-            let (height, hash) = self.finalized().await;
+            let LastFinal { height, hash, .. } = self.finalized().await;
             (height, FinalityBasis::Hash(hash.to_string()))
         } else {
             (0, FinalityBasis::Depth)
@@ -273,37 +288,36 @@ impl EvmBlocks {
 
     /// Returns a recent final block. A failure is ignored, because outflows must be found on a
     /// chain without finality too.
-    async fn finalized(&self) -> (u64, B256) {
-        let state = || self.finality.lock();
-        let (mut block, skips) = *state();
-        if skips == 0
-            && let Ok(it) = header(&self.endpoint, BlockNumberOrTag::Finalized).await
+    async fn finalized(&self) -> LastFinal {
+        let mut last = *self.finality.lock();
+        if last.skips_left == 0
+            && let Ok(header) = header(&self.endpoint, BlockNumberOrTag::Finalized).await
         {
-            block = (it.number.to(), it.hash);
+            last.height = header.number.to();
+            last.hash = header.hash;
         }
-        *state() = (block, skips.checked_sub(1).unwrap_or(self.finality_skips));
-        block
+        last.skips_left = last.skips_left.checked_sub(1).unwrap_or(self.finality_skips);
+        *self.finality.lock() = last;
+        last
     }
 
     /// Reads the movements and changes of a block.
     pub async fn block(&self, height: u64, directory: &Directory) -> Result<Block, RpcError> {
-        let params = json!([BlockNumberOrTag::Number(height), true]);
-        let block: Option<FullBlock> = self.endpoint.call("eth_getBlockByNumber", params).await?;
-        let block = block.filter(|block| block.number == U64::from(height));
-        let block =
-            block.ok_or_else(|| self.endpoint.invalid(format_args!("no block {height}")))?;
-        check_present(&block.transactions, height, &self.endpoint)?;
+        let block = self.download(height).await?;
         let transactions: Vec<Option<Transaction<'_>>> =
             block.transactions.iter().map(|json| serde_json::from_str(json.get()).ok()).collect();
-        let listed = block.transactions.iter().zip(&transactions);
-        let hashes: Vec<B256> = listed
-            .clone()
+        let listed = || block.transactions.iter().zip(&transactions);
+        let hashes: Vec<B256> = listed()
             .filter_map(|(json, tx)| tx.as_ref().map(|tx| tx.hash).or_else(|| field(json, "/hash")))
             .collect();
+
         let scanner = &self.filter.scanner(directory).await?;
         let mut results = self.receipts.read(&block, &hashes, scanner).await?;
         // The order is part of an outflow's id, so it must not depend on the source.
-        results.transfers.values_mut().for_each(|all| all.sort_by_key(|it| it.log_index));
+        for transfers in results.transfers.values_mut() {
+            transfers.sort_by_key(|transfer| transfer.log_index);
+        }
+
         let mut found = Block {
             height,
             hash: block.hash.to_string(),
@@ -313,9 +327,9 @@ impl EvmBlocks {
             ..Block::default()
         };
         let mut mentions = MentionSet::default();
-        for (position, (json, tx)) in listed.enumerate() {
+        for (position, (json, tx)) in listed().enumerate() {
             let Some(tx) = tx else {
-                add_unreadable(position, (json, None), &mut results, scanner, &mut found);
+                add_unreadable(position, json, None, &mut results, scanner, &mut found);
                 continue;
             };
             if tx.to.is_none() {
@@ -327,50 +341,42 @@ impl EvmBlocks {
                 None
             };
 
+            let id = tx.hash.to_string();
             let is_readable = !tx.lacks_value(directory) && results.is_readable(tx.hash);
             if is_readable {
                 let tokens = results.transfers.remove(&tx.hash).unwrap_or_default();
-                let transaction = tx.hash.to_string();
-                let log = &mut ChangeLog { directory, transaction, block: &mut found };
-                add_transaction((json, tx), tokens, execution, log);
+                let log = &mut ChangeLog { directory, transaction: id.clone(), block: &mut found };
+                add_transaction(json, tx, tokens, execution, log);
             } else {
-                add_unreadable(position, (json, Some(tx)), &mut results, scanner, &mut found);
+                add_unreadable(position, json, Some(tx), &mut results, scanner, &mut found);
             }
 
-            if !self.add_delegations(tx, directory, &mut found).await? && is_readable {
-                let id = Some(tx.hash.to_string());
-                let addresses = scanner.find_in_json(json);
-                found.unreadable.push(UnreadableTransaction { position, id, addresses });
-            }
             let is_own = directory.has(account(tx.from));
-            mentions.add(tx.mentions(scanner), is_own.then(|| tx.hash.to_string()).as_deref());
+            mentions.add(tx.mentions(scanner), is_own.then_some(id.as_str()));
+            if !self.add_delegations(tx, directory, &mut found).await? && is_readable {
+                let addresses = scanner.find_in_json(json);
+                found.unreadable.push(UnreadableTransaction { position, id: Some(id), addresses });
+            }
         }
 
-        // A system transaction, such as a bridge's, may have logs without being listed in the block.
-        // They cannot be told from those of a listed transaction whose hash is unreadable.
-        let mut unlisted = BTreeSet::from_iter(results.unreadable.keys().copied());
-        if hashes.len() < transactions.len() {
-            unlisted.extend(results.transfers.keys());
-        }
-        for hash in unlisted {
-            found.unreadable.push(UnreadableTransaction {
-                position: transactions.len(),
-                id: Some(hash.to_string()),
-                addresses: results.discard(hash, directory),
-            });
-        }
-        for (hash, tokens) in results.transfers {
-            let log =
-                &mut ChangeLog { directory, transaction: hash.to_string(), block: &mut found };
-            tokens.iter().for_each(|it| add_token_transfer(None, it, log));
-        }
+        add_unlisted(&mut results, transactions.len(), hashes.len(), directory, &mut found);
         mentions.add(results.mentions, None);
 
         let payouts = block.withdrawals.iter().flatten().filter_map(Withdrawal::payout);
-        found.payouts.extend(payouts.filter(|it| directory.has(it.to)));
-        mentions.add(found.payouts.iter().map(|it| it.to), None);
+        found.payouts.extend(payouts.filter(|payout| directory.has(payout.to)));
+        mentions.add(found.payouts.iter().map(|payout| payout.to), None);
         found.mentions = mentions.into_sorted();
         unless_wholly_unreadable(found, transactions.len(), &self.endpoint)
+    }
+
+    async fn download(&self, height: u64) -> Result<FullBlock, RpcError> {
+        let params = json!([BlockNumberOrTag::Number(height), true]);
+        let block: Option<FullBlock> = self.endpoint.call("eth_getBlockByNumber", params).await?;
+        let Some(block) = block.filter(|block| block.number == U64::from(height)) else {
+            return Err(self.endpoint.invalid(format_args!("no block {height}")));
+        };
+        check_present(&block.transactions, height, &self.endpoint)?;
+        Ok(block)
     }
 
     /// Adds a transaction's delegations. Returns whether all its authorisations are readable.
@@ -404,8 +410,10 @@ impl EvmBlocks {
         let is_for_chain = signed.chain_id.is_zero()
             || u64::try_from(signed.chain_id)
                 .is_ok_and(|id| Chain::Ethereum(id) == directory.chain);
-        let signer = authority(signed).filter(|it| is_for_chain && directory.has(account(*it)));
-        let Some(signer) = signer else { return Ok(None) };
+        let Some(signer) = authority(signed) else { return Ok(None) };
+        if !is_for_chain || !directory.has(account(signer)) {
+            return Ok(None);
+        }
 
         let nonce_at = |height: u64| {
             let params = json!([signer, BlockNumberOrTag::Number(height)]);
@@ -424,7 +432,8 @@ impl EvmBlocks {
                 Err(error) => return Err(error),
             };
 
-        let (hash, nothing) = (tx.hash.to_string(), (Asset::Native, Amount::ZERO));
+        let hash = tx.hash.to_string();
+        let nothing = (Asset::Native, Amount::ZERO);
         let code = [account(signed.address)];
         Ok(took_effect.then(|| {
             Movement::new(MovementKind::Delegation, account(signer), &hash, nothing, code)
@@ -432,19 +441,52 @@ impl EvmBlocks {
     }
 }
 
+/// Adds the results that belong to none of a block's `listed` transactions. A system transaction,
+/// such as a bridge's, may have logs without being listed.
+fn add_unlisted(
+    results: &mut BlockResults,
+    listed: usize,
+    readable_hashes: usize,
+    directory: &Directory,
+    block: &mut Block,
+) {
+    let mut unreadable = BTreeSet::from_iter(results.unreadable.keys().copied());
+    // Its logs cannot be told from those of a listed transaction whose hash is unreadable.
+    if readable_hashes < listed {
+        unreadable.extend(results.transfers.keys());
+    }
+    for hash in unreadable {
+        block.unreadable.push(UnreadableTransaction {
+            position: listed,
+            id: Some(hash.to_string()),
+            addresses: results.discard(hash, directory),
+        });
+    }
+
+    for (hash, transfers) in &results.transfers {
+        let log = &mut ChangeLog { directory, transaction: hash.to_string(), block };
+        for transfer in transfers {
+            add_token_transfer(None, transfer, log);
+        }
+    }
+}
+
 /// Adds a transaction's outflow, its token transfers and the changes of coins in its `execution`.
 fn add_transaction(
-    (json, tx): (&RawValue, &Transaction<'_>),
+    json: &RawValue,
+    tx: &Transaction<'_>,
     mut tokens: Vec<TokenTransfer>,
     execution: Option<Execution>,
     log: &mut ChangeLog<'_>,
 ) {
     let directory = log.directory;
-    tokens.retain(|it| !tx.is_repeated_by(it, directory));
+    tokens.retain(|transfer| !tx.is_repeated_by(transfer, directory));
     if directory.has(account(tx.from)) {
         log.add_movement(own_transaction(directory.chain, json, tx, &tokens));
     }
-    tokens.iter().for_each(|it| add_token_transfer(Some(tx), it, log));
+    for transfer in &tokens {
+        add_token_transfer(Some(tx), transfer, log);
+    }
     if let Some(execution) = execution {
         tx.add_coin_changes(execution, log);
     }
@@ -458,10 +500,14 @@ fn add_token_transfer(
     transfer: &TokenTransfer,
     log: &mut ChangeLog<'_>,
 ) {
-    let (&TokenTransfer { from, to, value, .. }, directory) = (transfer, log.directory);
-    let (sender, callee) = (tx.map(|tx| account(tx.from)), tx.and_then(|tx| tx.to));
-    let is_direct = callee.is_some_and(|to| Asset::Erc20(to.into_array()) == value.0);
-    let is_covered = sender.is_some_and(|it| it == from || (is_direct && directory.has(it)));
+    let &TokenTransfer { from, to, asset, amount, .. } = transfer;
+    let value = (asset, amount);
+    let directory = log.directory;
+
+    let sender = tx.map(|tx| account(tx.from));
+    let is_direct = tx.and_then(|tx| tx.to).map(token_at) == Some(asset);
+    let is_covered =
+        sender.is_some_and(|sender| sender == from || (is_direct && directory.has(sender)));
     if directory.has(from) && !is_covered {
         log.add_movement(Movement {
             callers: sender.iter().map(ToString::to_string).collect(),

@@ -14,7 +14,7 @@ use super::{
     receipt_fee::FeeFields,
     transaction::{Call, UnsignedTransaction, balanceOfCall},
 };
-use crate::rpc::{Endpoint, Endpoints, ErrorClass, RpcError, too_few};
+use crate::rpc::{Answers, Endpoint, Endpoints, ErrorClass, RpcError, reached_by, too_few};
 
 // These types hold only the fields that all EVM chains share. Alloy's refuse the transaction types
 // of rollups, and their equality would depend on fields in which honest nodes differ.
@@ -42,7 +42,7 @@ pub(super) struct MinedTransaction {
     pub(super) from: Address,
     /// System transactions of rollups may have none.
     #[serde(default, deserialize_with = "fields::quantity")]
-    pub(super) nonce: Option<U256>,
+    nonce: Option<U256>,
     #[serde(default, deserialize_with = "fields::address")]
     to: Option<Address>,
     #[serde(default, deserialize_with = "fields::quantity")]
@@ -60,16 +60,24 @@ pub(super) struct MinedTransaction {
 }
 
 impl MinedTransaction {
+    pub(super) fn uses_nonce(&self, sender: Address, nonce: u64) -> bool {
+        self.from == sender && self.nonce == Some(U256::from(nonce))
+    }
+
     /// Returns whether it is certainly this transaction, with any signature.
     pub(super) fn is(&self, unsigned: &UnsignedTransaction) -> bool {
         let UnsignedTransaction { nonce, gas, fees, call } = unsigned;
-        let (max, tip) = (Some(U256::from(fees.max)), fees.tip.map(U256::from));
-        let has_fees = match tip {
-            Some(_) => (self.max_fee_per_gas, self.max_priority_fee_per_gas) == (max, tip),
+        let max = Some(U256::from(fees.max));
+        let has_fees = match fees.tip {
+            Some(tip) => {
+                self.max_fee_per_gas == max
+                    && self.max_priority_fee_per_gas == Some(U256::from(tip))
+            }
             None => self.gas_price == max,
         };
         has_fees
-            && (self.nonce, self.gas) == (Some(U256::from(*nonce)), Some(U256::from(*gas)))
+            && self.nonce == Some(U256::from(*nonce))
+            && self.gas == Some(U256::from(*gas))
             && self.makes(call) == Some(true)
     }
 
@@ -134,6 +142,7 @@ pub(super) enum Simulation {
 /// The height of each endpoint's final block.
 #[derive(Debug)]
 pub(super) struct Finality {
+    /// By the endpoint's name.
     heights: Vec<(String, u64)>,
     /// The highest block that is final at a quorum.
     pub(super) height: u64,
@@ -159,8 +168,8 @@ impl ChainReader {
 
     pub(super) async fn nonce(&self, block: BlockNumberOrTag) -> Result<u64, RpcError> {
         let address = self.address;
-        let ask = |it: Endpoint| async move {
-            EthClient::new(&it).transaction_count(address, block).await
+        let ask = |endpoint: Endpoint| async move {
+            EthClient::new(&endpoint).transaction_count(address, block).await
         };
         self.endpoints.ranked(ask).await
     }
@@ -180,22 +189,22 @@ impl ChainReader {
         asset: Asset,
         height: u64,
     ) -> Result<Option<U256>, RpcError> {
-        let ask = |it: Endpoint| async move {
+        let ask = |endpoint: Endpoint| async move {
             let Asset::Erc20(token) = asset else {
-                return Ok(Some(EthClient::new(&it).balance(owner, height).await?));
+                return Ok(Some(EthClient::new(&endpoint).balance(owner, height).await?));
             };
-            read_number(&it, token.into(), balanceOfCall { owner }.abi_encode(), height).await
+            read_number(&endpoint, token.into(), balanceOfCall { owner }.abi_encode(), height).await
         };
         self.endpoints.ranked(ask).await
     }
 
     pub(super) async fn market(&self, height: u64, min_tip: u128) -> Result<Market, RpcError> {
-        let base_fee = |it: Endpoint| async move {
-            Ok(header(&it, height.into()).await?.base_fee_per_gas.map(|fee| fee.to::<u128>()))
+        let base_fee = |endpoint: Endpoint| async move {
+            Ok(header(&endpoint, height.into()).await?.base_fee_per_gas.map(|fee| fee.to::<u128>()))
         };
         let base_fee = self.endpoints.ranked(base_fee).await?;
-        let tip = |it: Endpoint| async move {
-            let mut client = EthClient::new(&it);
+        let tip = |endpoint: Endpoint| async move {
+            let mut client = EthClient::new(&endpoint);
             if base_fee.is_some() {
                 match client.max_priority_fee().await {
                     Err(RpcError::Rejected { .. }) => {}
@@ -208,8 +217,8 @@ impl ChainReader {
     }
 
     pub(super) async fn block_gas_limit(&self, height: u64) -> Result<u64, RpcError> {
-        let ask = |it: Endpoint| async move {
-            Ok(header(&it, height.into()).await?.gas_limit.saturating_to())
+        let ask = |endpoint: Endpoint| async move {
+            Ok(header(&endpoint, height.into()).await?.gas_limit.saturating_to())
         };
         self.endpoints.ranked(ask).await
     }
@@ -217,8 +226,8 @@ impl ChainReader {
     /// Runs a call without fees, so that it also works for an account without gas.
     pub(super) async fn simulate(&self, call: &Call, height: u64) -> Result<Simulation, RpcError> {
         let request = &request(Some(self.address), call);
-        let run = |it: Endpoint| async move {
-            let mut client = EthClient::new(&it);
+        let run = |endpoint: Endpoint| async move {
+            let mut client = EthClient::new(&endpoint);
             if !call.input.is_empty() {
                 // Some tokens, such as USDT, return nothing.
                 let output = client.call(request, height).await?;
@@ -229,8 +238,8 @@ impl ChainReader {
             Ok(Simulation::Uses(client.estimate_gas(request, height).await?))
         };
 
-        let ask = |it| {
-            let running = run(it);
+        let ask = |endpoint| {
+            let running = run(endpoint);
             async move {
                 match running.await {
                     Err(RpcError::Rejected {
@@ -247,7 +256,8 @@ impl ChainReader {
 
     pub(super) async fn estimate_gas(&self, call: &Call, height: u64) -> Result<u64, RpcError> {
         let request = &request(Some(self.address), call);
-        let ask = |it| async move { EthClient::new(&it).estimate_gas(request, height).await };
+        let ask =
+            |endpoint| async move { EthClient::new(&endpoint).estimate_gas(request, height).await };
         self.endpoints.ranked(ask).await
     }
 
@@ -269,38 +279,33 @@ impl ChainReader {
     where
         T: DeserializeOwned + PartialEq + Send,
     {
-        self.endpoints.agreed(|it| async move { it.call(method, json!([hash])).await }).await
+        self.endpoints
+            .agreed(|endpoint| async move { endpoint.call(method, json!([hash])).await })
+            .await
     }
 
     pub(super) async fn block_hash(&self, height: u64) -> Result<B256, RpcError> {
-        self.endpoints.agreed(|it| async move { Ok(header(&it, height.into()).await?.hash) }).await
+        self.endpoints
+            .agreed(|endpoint| async move { Ok(header(&endpoint, height.into()).await?.hash) })
+            .await
     }
 
     pub(super) async fn finality(&self) -> Result<Finality, RpcError> {
         let confirmations = self.confirmations;
-        let ask = |it: Endpoint| async move {
+        let ask = |endpoint: Endpoint| async move {
             let height = match confirmations {
-                Some(depth) => EthClient::new(&it)
-                    .block_number()
-                    .await?
-                    .saturating_add(1)
-                    .saturating_sub(depth),
-                None => header(&it, BlockNumberOrTag::Finalized).await?.number.to(),
+                Some(depth) => {
+                    let newest = EthClient::new(&endpoint).block_number().await?;
+                    newest.saturating_add(1).saturating_sub(depth)
+                }
+                None => header(&endpoint, BlockNumberOrTag::Finalized).await?.number.to(),
             };
-            Ok((it.name().to_owned(), height))
+            Ok((endpoint.name().to_owned(), height))
         };
 
-        let (mut heights, mut errors) = (Vec::new(), Vec::new());
-        for answer in self.endpoints.all(ask).await {
-            match answer {
-                Ok(height) => heights.push(height),
-                Err(error) => errors.push(error),
-            }
-        }
-
-        heights.sort_by_key(|(_, height)| std::cmp::Reverse(*height));
+        let Answers { values: heights, errors } = self.endpoints.answers(ask).await;
         let quorum = self.endpoints.quorum();
-        if let Some(height) = heights.get(quorum.saturating_sub(1)).map(|it| it.1) {
+        if let Some(height) = reached_by(quorum, heights.iter().map(|(_, height)| *height)) {
             return Ok(Finality { heights, height });
         }
 
@@ -321,11 +326,15 @@ impl ChainReader {
         finality: &Finality,
         height: u64,
     ) -> Result<B256, RpcError> {
-        let ask = |it: Endpoint| async move {
-            if !finality.heights.iter().any(|(name, last)| name == it.name() && *last >= height) {
-                return Err(RpcError::Unavailable(format!("{}: behind", it.name())));
+        let ask = |endpoint: Endpoint| async move {
+            if !finality
+                .heights
+                .iter()
+                .any(|(name, last)| name == endpoint.name() && *last >= height)
+            {
+                return Err(RpcError::Unavailable(format!("{}: behind", endpoint.name())));
             }
-            Ok(header(&it, height.into()).await?.hash)
+            Ok(header(&endpoint, height.into()).await?.hash)
         };
         self.endpoints.agreed(ask).await
     }
@@ -337,13 +346,15 @@ impl ChainReader {
         nonce: u64,
         head: u64,
     ) -> Result<Option<MinedTransaction>, RpcError> {
-        let (mut used_at, mut distance) = (head, 1_u64);
+        let mut used_at = head;
+        let mut distance = 1_u64;
         let mut unused_at = loop {
             let height = used_at.saturating_sub(distance);
             if height == 0 || self.nonce(height.into()).await? <= nonce {
                 break height;
             }
-            (used_at, distance) = (height, distance.saturating_mul(2));
+            used_at = height;
+            distance = distance.saturating_mul(2);
         };
 
         while used_at.saturating_sub(unused_at) > 1 {
@@ -355,17 +366,16 @@ impl ChainReader {
             }
         }
 
-        let (from, nonce) = (self.address, Some(U256::from(nonce)));
-        let ask = |it: Endpoint| async move {
-            let mined = transactions(&it, used_at).await?;
-            Ok(mined.into_iter().find(|tx| tx.from == from && tx.nonce == nonce))
+        let ask = |endpoint: Endpoint| async move {
+            let mined = transactions(&endpoint, used_at).await?;
+            Ok(mined.into_iter().find(|tx| tx.uses_nonce(self.address, nonce)))
         };
         self.endpoints.agreed(ask).await
     }
 }
 
 pub(super) async fn height(endpoints: &Endpoints) -> Result<u64, RpcError> {
-    endpoints.ranked(|it| async move { EthClient::new(&it).block_number().await }).await
+    endpoints.ranked(|endpoint| async move { EthClient::new(&endpoint).block_number().await }).await
 }
 
 pub(super) async fn header(

@@ -90,15 +90,17 @@ impl Oracle<'_> {
     async fn call(&self, input: Vec<u8>) -> Result<Option<U256>, RpcError> {
         let input = &input;
         let denials = &AtomicUsize::new(0);
-        let ask = |it| async move {
-            let number = read_number(&it, self.address, input.clone(), self.height).await?;
+        let ask = |endpoint| async move {
+            let number = read_number(&endpoint, self.address, input.clone(), self.height).await?;
             denials.fetch_add(number.is_none().into(), Ordering::Relaxed);
             Ok(number)
         };
 
         let number = self.endpoints.ranked(ask).await?;
-        let is_denied = denials.load(Ordering::Relaxed) >= self.endpoints.quorum();
-        Ok(number.or_else(|| (!is_denied).then_some(U256::ZERO)))
+        if number.is_none() && denials.load(Ordering::Relaxed) < self.endpoints.quorum() {
+            return Ok(Some(U256::ZERO));
+        }
+        Ok(number)
     }
 
     async fn operator_fee(&self, gas: u64) -> Result<U256, RpcError> {

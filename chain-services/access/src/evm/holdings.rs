@@ -21,10 +21,10 @@ pub(crate) async fn read(
     let reader = ChainReader { endpoints, address: alloy_primitives::Address::ZERO, confirmations };
     let finality = reader.finality().await?;
     let hash = reader.final_hash(&finality, finality.height).await?;
+    let amounts = balances(&reader, pairs, finality.height).await?;
+
     let mut snapshot = Snapshot::new(finality.height, Some(hash.to_string()));
-    for ((address, asset), amount) in
-        pairs.iter().zip(balances(&reader, pairs, finality.height).await?)
-    {
+    for ((address, asset), amount) in pairs.iter().zip(amounts) {
         snapshot.add(*address, *asset, amount);
     }
     Ok(snapshot)
@@ -37,18 +37,25 @@ pub(crate) async fn compare(
 ) -> Result<Comparison, RpcError> {
     let address = alloy_primitives::Address::ZERO;
     let reader = ChainReader { endpoints, address, confirmations: None };
-    let (block, newest_block) = (snapshot.block, reader.height().await?);
+    let block = snapshot.block;
+    let newest_block = reader.height().await?;
     let hash = if block <= newest_block { Some(reader.block_hash(block).await?) } else { None };
-    if let Some(mismatch) = snapshot.block_mismatch(newest_block, hash.map(|it| it.to_string())) {
+    if let Some(mismatch) = snapshot.block_mismatch(newest_block, hash.map(|hash| hash.to_string()))
+    {
         return Ok(Comparison { newest_block, mismatches: vec![mismatch] });
     }
+
     let pairs: Vec<_> = snapshot.balances().map(|(address, asset, _)| (address, asset)).collect();
     let found = balances(&reader, &pairs, block).await?;
-    let wrong = snapshot.balances().zip(found).filter(|((.., stated), found)| stated != found);
-    let mismatches = wrong.map(|((address, asset, stated), found)| {
-        format!("{address} had {found} base units of {asset} at block {block}, not {stated}")
-    });
-    Ok(Comparison { newest_block, mismatches: mismatches.collect() })
+    let mut mismatches = Vec::new();
+    for ((address, asset, stated), found) in snapshot.balances().zip(found) {
+        if found != stated {
+            mismatches.push(format!(
+                "{address} had {found} base units of {asset} at block {block}, not {stated}"
+            ));
+        }
+    }
+    Ok(Comparison { newest_block, mismatches })
 }
 
 async fn balances(

@@ -1,5 +1,7 @@
 //! Event logs, and the token transfers in them.
 
+use std::collections::BTreeSet;
+
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use alloy_sol_types::{SolEvent, sol};
 use quorate_policy::{
@@ -47,12 +49,26 @@ impl Log {
 pub(super) struct TokenTransfer {
     pub(super) from: ChainAddress,
     pub(super) to: ChainAddress,
-    pub(super) value: (Asset, Amount),
+    pub(super) asset: Asset,
+    pub(super) amount: Amount,
     pub(super) log_index: U64,
 }
 
 pub(super) fn account(address: Address) -> ChainAddress {
     ChainAddress::Ethereum(address.into_array())
+}
+
+pub(super) fn token_at(contract: Address) -> Asset {
+    Asset::Erc20(contract.into_array())
+}
+
+/// Returns the contracts of the ERC-20 tokens among these assets.
+pub(super) fn contracts_of(tokens: &BTreeSet<Asset>) -> Vec<Address> {
+    let contract = |asset: &Asset| match asset {
+        Asset::Erc20(token) => Some(Address::from(*token)),
+        _ => None,
+    };
+    tokens.iter().filter_map(contract).collect()
 }
 
 /// Returns the known token for which the logs of one transaction show that `owner` has wrapped or
@@ -69,7 +85,7 @@ pub(super) fn wrapped_coins(
             [Withdrawal::SIGNATURE_HASH, named] if named == owner.into_word() => amount.negated(),
             _ => return None,
         };
-        let is_known = directory.tokens.contains(&Asset::Erc20(log.address.into_array()));
+        let is_known = directory.tokens.contains(&token_at(log.address));
         is_known.then_some((log.address, change))
     };
     let (token, change) = logs.iter().find_map(read)?;
@@ -94,19 +110,19 @@ impl TokenTransfer {
             }
             _ => return None,
         };
+        if amount.is_zero() {
+            return None;
+        }
+
         let [from, to] = [from, to].map(|word| account(Address::from_word(word)));
-        let value = (Asset::Erc20(log.address.into_array()), to_amount(amount));
-        (!amount.is_zero() && from != to).then_some(Self {
-            from,
-            to,
-            value,
-            log_index: log.log_index,
-        })
+        let asset = token_at(log.address);
+        let amount = to_amount(amount);
+        (from != to).then_some(Self { from, to, asset, amount, log_index: log.log_index })
     }
 
     /// Returns whether it moves a known token from or to a watched address.
     pub(super) fn concerns(&self, directory: &Directory) -> bool {
-        directory.tokens.contains(&self.value.0)
+        directory.tokens.contains(&self.asset)
             && (directory.has(self.from) || directory.has(self.to))
     }
 }

@@ -26,13 +26,15 @@ pub async fn find(
     if nonce >= head.mined {
         return Ok(None);
     }
+
     let found = match candidate {
         Some(hash) if reader.receipt(hash).await?.is_some() => reader.transaction(hash).await?,
         _ => reader.find_by_nonce(nonce, head.height).await?,
     };
-    let found = found.filter(|it| (it.from, it.nonce) == (address, Some(U256::from(nonce))));
-    Ok(found.and_then(|it| {
-        let is_same = it.makes(&Call { to, value, input })?;
-        Some(if is_same { NonceUse::SameCall(it.hash) } else { NonceUse::OtherCall(it.hash) })
+    let Some(found) = found.filter(|found| found.uses_nonce(address, nonce)) else {
+        return Ok(None);
+    };
+    Ok(found.makes(&Call { to, value, input }).map(|is_same| {
+        if is_same { NonceUse::SameCall(found.hash) } else { NonceUse::OtherCall(found.hash) }
     }))
 }

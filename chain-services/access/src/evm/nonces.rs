@@ -1,9 +1,6 @@
 //! The unmined nonces of an account: who holds each, which are free, and which block others.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::U256;
 
@@ -22,7 +19,7 @@ use crate::{
 pub(super) struct Slot<'a> {
     pub(super) job: Option<&'a Job>,
     /// The attempts of the job and the cancellations.
-    pub(super) attempts: Vec<(&'a Arc<AttemptRecord>, UnsignedTransaction)>,
+    pub(super) attempts: Vec<(&'a AttemptRecord, UnsignedTransaction)>,
 }
 
 /// Returns whether the endpoints have rejected an attempt for its own terms.
@@ -36,7 +33,7 @@ impl Slot<'_> {
     pub(super) fn signed(
         &self,
     ) -> impl DoubleEndedIterator<Item = (&AttemptRecord, &UnsignedTransaction)> {
-        let all = self.attempts.iter().map(|(record, transaction)| (&***record, transaction));
+        let all = self.attempts.iter().map(|(record, transaction)| (*record, transaction));
         all.filter(|(record, _)| record.signed().is_some())
     }
 
@@ -85,51 +82,61 @@ impl Slot<'_> {
         self.job.is_some_and(|job| job.is_on_hold)
     }
 
+    /// Returns whether the cluster has refused the nonce because another request holds it.
+    fn has_conflict(&self) -> bool {
+        let conflict = AttemptState::Refused { is_conflict: true };
+        self.attempts.iter().any(|(record, _)| record.state == conflict)
+    }
+
     /// Returns whether its job will get no further signature, and no other request holds the nonce.
     pub(super) fn is_dead(&self) -> bool {
-        let conflict = AttemptState::Refused { is_conflict: true };
-        self.job.is_some_and(|job| job.is_stopped || job.is_unsignable)
-            && self.attempts.iter().all(|(record, _)| record.state != conflict)
+        self.job.is_some_and(|job| job.is_stopped || job.is_unsignable) && !self.has_conflict()
     }
 
     pub(super) fn cancellations(&self) -> impl Iterator<Item = &AttemptRecord> {
-        self.attempts.iter().map(|(record, _)| &***record).filter(|it| it.claims.is_empty())
+        self.attempts.iter().map(|(record, _)| *record).filter(|record| record.is_cancellation())
     }
 
     /// Returns whether a cancellation is signed or being signed.
     pub(super) fn is_cancelled(&self) -> bool {
-        self.cancellations().any(|it| !matches!(it.state, AttemptState::Refused { .. }))
+        self.cancellations().any(|record| !matches!(record.state, AttemptState::Refused { .. }))
     }
 
     /// Returns the most of the coin that its transaction can spend.
     pub(super) fn max_cost(&self) -> U256 {
-        let costs = self.attempts.iter().map(|(_, it)| it.max_fee().saturating_add(it.call.value));
+        let costs = self.attempts.iter().map(|(_, tx)| tx.max_fee().saturating_add(tx.call.value));
         costs.max().unwrap_or_default()
     }
 }
 
 /// Returns the held nonces from `mined` on.
-pub(super) fn slots(sender: Sender, work: &Workload, mined: u64) -> BTreeMap<u64, Slot<'_>> {
-    let mut slots: BTreeMap<u64, Slot<'_>> = BTreeMap::new();
+pub(super) fn slots<'a>(sender: Sender, work: &'a Workload, mined: u64) -> BTreeMap<u64, Slot<'a>> {
+    let mut slots: BTreeMap<u64, Slot<'a>> = BTreeMap::new();
     let mut jobs = Vec::from_iter(work.jobs.iter().filter(|job| sender.nonce_of(job).is_some()));
     // After a restore, two jobs can have one nonce. It belongs to the one that may be signed.
-    jobs.sort_by_key(|job| {
-        let is_unsigned = job.attempts.iter().all(|attempt| attempt.signed().is_none());
-        (is_unsigned, !job.has_lost_signature)
-    });
+    jobs.sort_by_key(|job| (!job.has_signed_attempt(), !job.has_lost_signature));
 
-    let attempts =
-        jobs.into_iter().flat_map(|job| job.attempts.iter().map(move |it| (Some(job), it)));
-    for (job, record) in attempts.chain(work.cancellations.iter().map(|it| (None, it))) {
-        let transaction = UnsignedTransaction::decode(&record.transaction);
-        if let Some(transaction) = transaction.filter(|it| it.nonce >= mined) {
-            let slot = slots.entry(transaction.nonce).or_default();
-            if slot.job.zip(job).is_some_and(|(holder, job)| holder.id != job.id) {
-                continue;
-            }
-            slot.job = slot.job.or(job);
-            slot.attempts.push((record, transaction));
+    let mut add = |job: Option<&'a Job>, record: &'a AttemptRecord| {
+        let Some(transaction) = UnsignedTransaction::decode(&record.transaction) else { return };
+        if transaction.nonce < mined {
+            return;
         }
+        let slot = slots.entry(transaction.nonce).or_default();
+        if let (Some(holder), Some(job)) = (slot.job, job)
+            && holder.id != job.id
+        {
+            return;
+        }
+        slot.job = slot.job.or(job);
+        slot.attempts.push((record, transaction));
+    };
+    for job in jobs {
+        for record in &job.attempts {
+            add(Some(job), record);
+        }
+    }
+    for record in &work.cancellations {
+        add(None, record);
     }
     slots
 }
@@ -149,12 +156,17 @@ pub(super) struct NonceHistory {
 impl NonceHistory {
     /// Notes new signatures. An attempt's own time would include its wait for the signature.
     pub(super) fn note_signatures(&mut self, slots: &BTreeMap<u64, Slot<'_>>, now: MonotonicTime) {
-        let counts = slots.iter().map(|(nonce, slot)| (*nonce, slot.signed().count()));
-        let signed = counts.filter(|(_, count)| *count > 0).map(|(nonce, count)| {
-            let known = self.signed.get(&nonce).filter(|(known, _)| *known == count);
-            (nonce, known.copied().unwrap_or((count, now)))
-        });
-        self.signed = signed.collect();
+        let earlier = std::mem::take(&mut self.signed);
+        for (nonce, slot) in slots {
+            let count = slot.signed().count();
+            let since = match earlier.get(nonce) {
+                Some(&(known, since)) if known == count => since,
+                _ => now,
+            };
+            if count > 0 {
+                self.signed.insert(*nonce, (count, since));
+            }
+        }
     }
 
     /// Returns the time of a nonce's newest signature.
@@ -170,10 +182,9 @@ impl NonceHistory {
         memory_ms: u64,
     ) {
         self.taken.retain(|_, since| now.ms_since(*since) < memory_ms);
-        let [conflict, refusal] =
-            [true, false].map(|is_conflict| AttemptState::Refused { is_conflict });
+        let refusal = AttemptState::Refused { is_conflict: false };
         for (nonce, slot) in slots {
-            if slot.attempts.iter().any(|(record, _)| record.state == conflict) {
+            if slot.has_conflict() {
                 self.taken.entry(*nonce).or_insert(now);
                 self.refused.remove(nonce);
             } else if slot.attempts.iter().any(|(record, _)| record.state == refusal) {
@@ -194,7 +205,9 @@ impl NonceHistory {
         slots: &BTreeMap<u64, Slot<'_>>,
         range: std::ops::Range<u64>,
     ) -> Vec<u64> {
-        range.filter(|it| !slots.contains_key(it) && !self.taken.contains_key(it)).collect()
+        range
+            .filter(|nonce| !slots.contains_key(nonce) && !self.taken.contains_key(nonce))
+            .collect()
     }
 
     /// Has the age of a gap counted from the next step.

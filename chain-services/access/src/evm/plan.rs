@@ -41,8 +41,9 @@ pub(super) struct Planner {
     history: NonceHistory,
     longest_pause: Duration,
     simulations: HashMap<Digest, LastSimulation>,
-    /// The head's height, and the time at which it was first seen.
-    head: (u64, MonotonicTime),
+    head_height: u64,
+    /// The time at which that height was first seen.
+    head_since: MonotonicTime,
     /// The head's height at which each mined cancellation was first seen.
     mined_cancellations: HashMap<Digest, u64>,
     /// The account's coins at the last step that found its next attempt rejected for its funds.
@@ -72,9 +73,10 @@ impl Step<'_> {
 
     /// Tells the other unmined jobs if the one with the lowest nonce is blocked.
     fn report_queue(&mut self) {
-        let blocked: HashSet<Digest> = self.plan.blocked.iter().map(|it| it.id).collect();
+        let blocked: HashSet<Digest> = self.plan.blocked.iter().map(|blocked| blocked.id).collect();
         let first = self.slots.get(&self.head.mined).and_then(|slot| slot.job);
         let Some(first) = first.filter(|job| blocked.contains(&job.id)) else { return };
+
         let detail = format!("transfer {} is blocked and must go first", hex::encode(first.id));
         let unmined = self.work.jobs.iter().filter(|job| job.progress == Progress::Pending);
         for id in unmined.map(|job| job.id).filter(|id| !blocked.contains(id)) {
@@ -96,7 +98,8 @@ impl Planner {
             history: NonceHistory::default(),
             longest_pause: account.longest_pause(),
             simulations: HashMap::new(),
-            head: (0, MonotonicTime::START),
+            head_height: 0,
+            head_since: MonotonicTime::START,
             mined_cancellations: HashMap::new(),
             rejected_balance: None,
         }
@@ -109,13 +112,15 @@ impl Planner {
         head: AccountHead,
         work: &Workload,
     ) -> Result<Plan, RpcError> {
-        if self.head.0 != head.height {
-            self.head = (head.height, work.monotonic_now);
+        if self.head_height != head.height {
+            self.head_height = head.height;
+            self.head_since = work.monotonic_now;
         }
         let slots = &nonces::slots(self.sender, work, head.mined);
         let memory_ms = to_ms(self.settings.cancel_after).saturating_mul(2);
         self.history.note_refusals(slots, work.monotonic_now, memory_ms);
         self.history.note_signatures(slots, work.monotonic_now);
+
         let mut step =
             Step { reader, chain, head, work, slots, budget: None, plan: Plan::default() };
         Self::note_rejections(&step);
@@ -144,7 +149,8 @@ impl Planner {
     /// Returns whether a nonce's signed attempts have waited long enough, with blocks passing them.
     fn is_overdue(&self, nonce: u64, now: MonotonicTime) -> bool {
         self.history.signed_at(nonce).is_none_or(|signed_at| {
-            now.ms_since(signed_at) >= to_ms(self.settings.replace_after) && self.head.1 > signed_at
+            now.ms_since(signed_at) >= to_ms(self.settings.replace_after)
+                && self.head_since > signed_at
         })
     }
 }

@@ -116,8 +116,9 @@ impl SharedChain {
             Ok((market, fees))
         };
         let (mut market, extra_fees) = self.cache.prices.get(self.poll_interval, read).await?;
+
         let since = *self.cache.legacy_since.lock();
-        if since.is_some_and(|it| it.elapsed() < LEGACY_LIFETIME) {
+        if since.is_some_and(|since| since.elapsed() < LEGACY_LIFETIME) {
             market = Market { base_fee: None, tip: market.price() };
         }
         Ok((market, extra_fees))
@@ -145,23 +146,28 @@ impl SharedChain {
 
     pub(super) fn track(&self, height: u64, hash: B256) -> Arc<TrackedBlock> {
         let mut blocks = self.cache.blocks.lock();
-        let known = blocks.get(&(height, hash)).and_then(Weak::upgrade);
-        // A second reorg can bring a block back.
-        known.filter(|it| it.outcome() != Some(BlockOutcome::Replaced)).unwrap_or_else(|| {
-            let (is_covered, outcome) = Default::default();
-            let block = Arc::new(TrackedBlock { height, hash, is_covered, outcome });
-            blocks.insert((height, hash), Arc::downgrade(&block));
-            block
-        })
+        // A second reorg can bring a replaced block back, which is then tracked anew.
+        if let Some(known) = blocks.get(&(height, hash)).and_then(Weak::upgrade)
+            && known.outcome() != Some(BlockOutcome::Replaced)
+        {
+            return known;
+        }
+
+        let is_covered = AtomicBool::new(false);
+        let block = Arc::new(TrackedBlock { height, hash, is_covered, outcome: OnceLock::new() });
+        blocks.insert((height, hash), Arc::downgrade(&block));
+        block
     }
 
     /// Settles the tracked blocks that are final or replaced.
     pub(super) async fn check_blocks(&self) -> Result<(), RpcError> {
         let check = async {
-            let (head, finality) = (self.tracker.height().await?, self.finality().await?);
+            let head = self.tracker.height().await?;
+            let finality = self.finality().await?;
             let (old, recent): (Vec<_>, Vec<_>) =
-                self.open_blocks().into_iter().partition(|it| it.height <= finality.height);
+                self.open_blocks().into_iter().partition(|block| block.height <= finality.height);
             self.check_reorg(&recent, head).await;
+
             let mut checks = Vec::new();
             for block in old.iter().take(MAX_FINAL_BLOCKS) {
                 checks.push(self.check_final(block, &finality));
@@ -176,7 +182,11 @@ impl SharedChain {
     fn open_blocks(&self) -> Vec<Arc<TrackedBlock>> {
         let mut blocks = self.cache.blocks.lock();
         blocks.retain(|_, block| block.strong_count() > 0);
-        blocks.values().filter_map(Weak::upgrade).filter(|it| it.outcome().is_none()).collect()
+        blocks
+            .values()
+            .filter_map(Weak::upgrade)
+            .filter(|block| block.outcome().is_none())
+            .collect()
     }
 
     async fn check_final(&self, block: &TrackedBlock, finality: &Finality) -> Result<(), RpcError> {

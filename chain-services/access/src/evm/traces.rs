@@ -12,7 +12,7 @@ use std::{
 
 use alloy_primitives::{Address, B256, U64, U256, address};
 use alloy_sol_types::SolEvent as _;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quorate_policy::{amount::Amount, chain::Address as ChainAddress};
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
@@ -110,25 +110,29 @@ impl CoinTransfer {
 /// Reads the logs of EIP-7708. A chain without it has none.
 fn logged(logs: &[Log], block: &TracedBlock) -> Option<Vec<CoinTransfer>> {
     let is_of_block = |log: &Log| {
-        log.address == SYSTEM_ADDRESS && log.block_hash.is_none_or(|it| it == block.hash)
+        log.address == SYSTEM_ADDRESS && log.block_hash.is_none_or(|named| named == block.hash)
     };
     let distinct = HashSet::<&Log>::from_iter(logs).len();
     if logs.is_empty() || distinct < logs.len() || !logs.iter().all(is_of_block) {
         return None;
     }
+
     let read = |log: &Log| Some((log.transaction_hash, TokenTransfer::read(log)?));
-    let mut all = Vec::from_iter(logs.iter().filter_map(read));
-    all.sort_by_key(|(_, it)| it.log_index);
-    // A transaction's own value is its first log.
+    let mut logged = Vec::from_iter(logs.iter().filter_map(read));
+    logged.sort_by_key(|(_, transfer)| transfer.log_index);
+
     let has_value =
-        |tx: &&Transaction| tx.value.is_some_and(|it| !it.is_zero()) && tx.to != Some(tx.from);
+        |tx: &&Transaction| tx.value.is_some_and(|wei| !wei.is_zero()) && tx.to != Some(tx.from);
     let mut paying: HashSet<B256> =
         block.transactions.iter().filter(has_value).map(|tx| tx.hash).collect();
-    all.retain(|(transaction, _)| !paying.remove(transaction));
-    let transfer = |(transaction, TokenTransfer { from, to, value: (_, amount), .. })| {
-        CoinTransfer { transaction, from, to, amount }
-    };
-    Some(all.into_iter().map(transfer).collect())
+    let mut inner = Vec::new();
+    for (transaction, TokenTransfer { from, to, amount, .. }) in logged {
+        // A transaction's own value is its first log.
+        if !paying.remove(&transaction) {
+            inner.push(CoinTransfer { transaction, from, to, amount });
+        }
+    }
+    Some(inner)
 }
 
 #[derive(Default)]
@@ -169,14 +173,17 @@ impl TraceReader {
     }
 
     async fn block(&self, height: u64, hash: &str) -> Result<Option<TracedBlock>, RpcError> {
-        let block = match self.endpoint.call("eth_getBlockByHash", json!([hash, true])).await {
-            Err(error) if is_lasting(&error) => return Ok(None),
-            answer => answer?,
-        };
-        let is_wanted =
-            |it: &TracedBlock| it.number == U64::from(height) && hash.parse() == Ok(it.hash);
-        let block = Option::filter(block, is_wanted);
-        block.map(Some).ok_or_else(|| self.endpoint.invalid(format_args!("no block {height}")))
+        let block: Option<TracedBlock> =
+            match self.endpoint.call("eth_getBlockByHash", json!([hash, true])).await {
+                Err(error) if is_lasting(&error) => return Ok(None),
+                answer => answer?,
+            };
+        match block {
+            Some(block) if block.number == U64::from(height) && hash.parse() == Ok(block.hash) => {
+                Ok(Some(block))
+            }
+            _ => Err(self.endpoint.invalid(format_args!("no block {height}"))),
+        }
     }
 
     async fn trace(&self, block: &TracedBlock) -> Result<Option<Vec<CoinTransfer>>, RpcError> {
@@ -196,7 +203,7 @@ impl TraceReader {
         source: Source,
         block: &TracedBlock,
     ) -> Result<Option<Vec<CoinTransfer>>, RpcError> {
-        let paused = self.states().get(&source).and_then(|it| it.paused);
+        let paused = self.states.lock().get(&source).and_then(|state| state.paused);
         if paused.is_some_and(|(at, length)| at.elapsed() < length) {
             return Ok(None);
         }
@@ -209,13 +216,13 @@ impl TraceReader {
                 self.endpoint.invalid(format_args!("no traces of block {}", block.number))
             }
             Ok(answer) => {
-                self.states().remove(&source);
+                self.states.lock().remove(&source);
                 return Ok(source.transfers(&answer, block));
             }
             Err(error) => error,
         };
 
-        let mut states = self.states();
+        let mut states = self.states.lock();
         let state = states.entry(source).or_default();
         let pause = match error.class() {
             ErrorClass::Unsupported => UNSUPPORTED_PAUSE,
@@ -230,10 +237,6 @@ impl TraceReader {
         };
         state.paused = Some((Instant::now(), pause));
         Ok(None)
-    }
-
-    fn states(&self) -> MutexGuard<'_, HashMap<Source, SourceState>> {
-        self.states.lock()
     }
 }
 
@@ -250,16 +253,13 @@ fn watched(
     directory: &Directory,
 ) -> Vec<InnerTransfer> {
     let origins: HashMap<_, _> = block.transactions.iter().map(|tx| (tx.hash, tx.from)).collect();
-    let inner = |CoinTransfer { transaction, from, to, amount }| {
-        let origin = account(*origins.get(&transaction)?);
-        let counts = from != to && !amount.is_zero() && (directory.has(from) || directory.has(to));
-        counts.then(|| InnerTransfer {
-            transaction: transaction.to_string(),
-            origin,
-            from,
-            to,
-            amount,
-        })
-    };
-    all.into_iter().filter_map(inner).collect()
+    let mut inner = Vec::new();
+    for CoinTransfer { transaction, from, to, amount } in all {
+        let Some(&origin) = origins.get(&transaction) else { continue };
+        if from != to && !amount.is_zero() && (directory.has(from) || directory.has(to)) {
+            let transaction = transaction.to_string();
+            inner.push(InnerTransfer { transaction, origin: account(origin), from, to, amount });
+        }
+    }
+    inner
 }

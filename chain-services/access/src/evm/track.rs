@@ -22,7 +22,7 @@ use super::{
     transaction::{Call, Sender, Transfer, UnsignedTransaction, to_amount},
 };
 use crate::{
-    driver::{Blocked, Digest, Inclusion, Job, Problem, Progress, Workload},
+    driver::{Blocked, Inclusion, Job, Problem, Progress, RoundKey, Workload},
     rpc::{ErrorClass, RpcError},
 };
 
@@ -72,13 +72,13 @@ impl SearchInput {
 #[derive(Debug)]
 pub(super) struct RoundReceipts {
     sender: Sender,
-    mined: HashMap<(Digest, u8), (Mined, Arc<TrackedBlock>)>,
+    mined: HashMap<RoundKey, (Mined, Arc<TrackedBlock>)>,
     /// The nonces and hashes of cancellations. Finding one by its hash needs no old state.
     cancellations: BTreeSet<(u64, B256)>,
     /// The rounds whose nonce is used by an unknown transaction, and the input of the last search.
-    unresolved: HashMap<(Digest, u8), (SearchInput, Blocked)>,
+    unresolved: HashMap<RoundKey, (SearchInput, Blocked)>,
     /// The height at which the endpoints first disagreed about a round's receipt.
-    disputed: HashMap<(Digest, u8), u64>,
+    disputed: HashMap<RoundKey, u64>,
 }
 
 fn hashes(job: &Job) -> Vec<B256> {
@@ -102,16 +102,18 @@ impl RoundReceipts {
 
     /// Notes the cancellations, and forgets the rounds that have ended.
     pub(super) fn note_work(&mut self, work: &Workload) {
-        let rounds: HashSet<_> = work.jobs.iter().map(|job| (job.id, job.round)).collect();
+        let rounds: HashSet<_> = work.jobs.iter().map(|job| job.round_key()).collect();
         self.mined.retain(|round, _| rounds.contains(round));
         self.unresolved.retain(|round, _| rounds.contains(round));
         self.disputed.retain(|round, _| rounds.contains(round));
+
         self.cancellations.extend(work.cancellations.iter().filter_map(|record| {
             let nonce = UnsignedTransaction::decode(&record.transaction)?.nonce;
             Some((nonce, record.signed()?.hash.parse::<B256>().ok()?))
         }));
+
         let nonces: HashSet<_> =
-            work.jobs.iter().filter_map(|it| self.sender.nonce_of(it)).collect();
+            work.jobs.iter().filter_map(|job| self.sender.nonce_of(job)).collect();
         self.cancellations.retain(|(nonce, _)| nonces.contains(nonce));
     }
 
@@ -127,7 +129,7 @@ impl RoundReceipts {
 
     /// Returns the progress of a job whose receipt is known.
     pub(super) fn progress(&self, job: &Job) -> Option<Progress> {
-        let (mined, block) = self.mined.get(&(job.id, job.round))?;
+        let (mined, block) = self.mined.get(&job.round_key())?;
         let is_final = block.outcome() == Some(BlockOutcome::Final);
         (hashes(job).len() == mined.known_attempts).then(|| mined.progress(is_final))
     }
@@ -135,7 +137,7 @@ impl RoundReceipts {
     /// Returns the rise of an account's token balance according to the events of a job's receipt. A
     /// token may withhold its fee, or take it back from the recipient.
     pub(super) fn token_gain(&self, job: &Job, token: Address, account: Address) -> Option<U256> {
-        let (mined, _) = self.mined.get(&(job.id, job.round))?;
+        let (mined, _) = self.mined.get(&job.round_key())?;
         let logs = mined.receipt.logs.iter().filter(|log| log.address == token);
         let events = logs.filter_map(|log| Transfer::decode_raw_log(&log.topics, &log.data).ok());
         let sum = |party: fn(&Transfer) -> Address| {
@@ -156,13 +158,13 @@ impl RoundReceipts {
         // Jobs whose search has failed take turns after the others.
         let mut jobs = Vec::from_iter(jobs);
         jobs.sort_by_key(|job| {
-            self.unresolved.get(&(job.id, job.round)).map(|(input, _)| input.height)
+            self.unresolved.get(&job.round_key()).map(|(input, _)| input.height)
         });
 
         let mut lost_searches = 0..MAX_LOST_SEARCHES;
         let mut searches = Vec::new();
         for job in jobs {
-            let round = (job.id, job.round);
+            let round = job.round_key();
             let Some(nonce) = self.sender.nonce_of(job).filter(|nonce| *nonce < mined) else {
                 self.unresolved.remove(&round);
                 self.disputed.remove(&round);
@@ -179,53 +181,63 @@ impl RoundReceipts {
                 if job.has_lost_signature && lost_searches.next().is_none() {
                     continue;
                 }
-                let cancellations = self.cancellations.iter().filter(|it| it.0 == nonce);
+                let cancellations = self.cancellations.iter().filter(|(used, _)| *used == nonce);
                 let hints: Vec<B256> = cancellations.map(|(_, hash)| *hash).collect();
                 searches.push(async move {
-                    (round, input, find(reader, job, nonce, &hints, height).await)
+                    (job, input, find(reader, job, nonce, &hints, height).await)
                 });
             }
         }
 
-        for (round, input, found) in join_all(searches).await {
-            self.unresolved.remove(&round);
-            let (problem, detail) = match found {
-                Ok(Some(mined)) if mined.effect != Effect::Ambiguous => {
-                    let block =
-                        chain.track(mined.receipt.block_number.to(), mined.receipt.block_hash);
-                    self.mined.insert(round, (mined, block));
-                    continue;
-                }
-                Ok(Some(Mined { receipt, .. })) => (
-                    Problem::ConflictKeyUsed,
-                    format!(
-                        "{} used the nonce and may have paid, but it is no known attempt or its receipt is malformed; look it up, and do not pay again",
-                        receipt.transaction_hash
-                    ),
-                ),
-                // Most likely an attempt has paid, and the endpoints have not indexed it.
-                Ok(None) => (
-                    Problem::RpcUnavailable,
-                    "the nonce is used, and the endpoints have no receipt for it".to_owned(),
-                ),
-                Err(RpcError::Disagreement(detail)) => {
-                    // Honest endpoints may be a moment apart.
-                    if *self.disputed.entry(round).or_insert(height) == height {
-                        continue;
-                    }
-                    (Problem::RpcDisagree, detail)
-                }
-                Err(error) if error.class() == ErrorClass::Pruned => (
-                    Problem::RpcUnavailable,
-                    format!("cannot find what used the nonce; add an archive node: {error}"),
-                ),
-                Err(error) => (
-                    Problem::of_rpc_error(&error),
-                    format!("cannot find what used the nonce: {error}"),
-                ),
-            };
-            self.unresolved.insert(round, (input, Blocked { id: round.0, problem, detail }));
+        for (job, input, found) in join_all(searches).await {
+            self.note_search(job, input, found, chain);
         }
+    }
+
+    /// Keeps a receipt that explains the job's nonce, or else the reason that the job is blocked.
+    fn note_search(
+        &mut self,
+        job: &Job,
+        input: SearchInput,
+        found: Result<Option<Mined>, RpcError>,
+        chain: &SharedChain,
+    ) {
+        let round = job.round_key();
+        self.unresolved.remove(&round);
+        let (problem, detail) = match found {
+            Ok(Some(mined)) if mined.effect != Effect::Ambiguous => {
+                let block = chain.track(mined.receipt.block_number.to(), mined.receipt.block_hash);
+                self.mined.insert(round, (mined, block));
+                return;
+            }
+            Ok(Some(Mined { receipt, .. })) => (
+                Problem::ConflictKeyUsed,
+                format!(
+                    "{} used the nonce and may have paid, but it is no known attempt or its receipt is malformed; look it up, and do not pay again",
+                    receipt.transaction_hash
+                ),
+            ),
+            // Most likely an attempt has paid, and the endpoints have not indexed it.
+            Ok(None) => (
+                Problem::RpcUnavailable,
+                "the nonce is used, and the endpoints have no receipt for it".to_owned(),
+            ),
+            Err(RpcError::Disagreement(detail)) => {
+                // Honest endpoints may be a moment apart.
+                if *self.disputed.entry(round).or_insert(input.height) == input.height {
+                    return;
+                }
+                (Problem::RpcDisagree, detail)
+            }
+            Err(error) if error.class() == ErrorClass::Pruned => (
+                Problem::RpcUnavailable,
+                format!("cannot find what used the nonce; add an archive node: {error}"),
+            ),
+            Err(error) => {
+                (Problem::of_rpc_error(&error), format!("cannot find what used the nonce: {error}"))
+            }
+        };
+        self.unresolved.insert(round, (input, Blocked { id: job.id, problem, detail }));
     }
 
     /// Proves from the chain alone that a round is unpaid. The job's hashes only shorten the search.
@@ -237,11 +249,14 @@ impl RoundReceipts {
         let head = reader.head().await?;
         let nonce = self.sender.nonce_of(job).filter(|nonce| *nonce < head.mined);
         let Some(nonce) = nonce else { return Ok(None) };
+
         let reported = job.reported_hash.as_ref().and_then(|hash| hash.parse().ok());
         let hints: Vec<B256> = reported.into_iter().chain(hashes(job)).collect();
         let found = search(reader, nonce, &hints, head.height).await?;
         let Some((transaction, receipt)) = found else { return Ok(None) };
-        let (finality, height) = (reader.finality().await?, receipt.block_number.to());
+
+        let finality = reader.finality().await?;
+        let height = receipt.block_number.to();
         let is_unpaid = height <= finality.height
             && is_provably_unpaid(reader, job, &transaction, &receipt).await?
             && reader.final_hash(&finality, height).await? == receipt.block_hash;
@@ -306,14 +321,17 @@ async fn find(
 /// The nodes sign the same bytes for no other request.
 fn is_lost_attempt(job: &Job, transaction: &MinedTransaction) -> bool {
     let mut attempts =
-        job.attempts.iter().filter_map(|it| UnsignedTransaction::decode(&it.transaction));
+        job.attempts.iter().filter_map(|attempt| UnsignedTransaction::decode(&attempt.transaction));
     job.has_lost_signature && attempts.any(|attempt| transaction.is(&attempt))
 }
 
 /// Returns the gas price of the attempt with this hash, if it is a legacy transaction.
 fn legacy_price(job: &Job, hash: B256) -> Option<U256> {
     let hash = hash.to_string();
-    let attempt = job.attempts.iter().find(|it| it.signed().is_some_and(|it| it.hash == hash))?;
+    let attempt = job
+        .attempts
+        .iter()
+        .find(|attempt| attempt.signed().is_some_and(|signed| signed.hash == hash))?;
     let fees = UnsignedTransaction::decode(&attempt.transaction)?.fees;
     fees.tip.is_none().then(|| U256::from(fees.max))
 }
@@ -325,11 +343,10 @@ async fn search(
     hints: &[B256],
     height: u64,
 ) -> Result<Option<(MinedTransaction, Receipt)>, RpcError> {
-    let uses_nonce =
-        |it: &MinedTransaction| it.from == reader.address && it.nonce == Some(U256::from(nonce));
     for hash in hints {
         if let Some(receipt) = reader.receipt(*hash).await?
-            && let Some(transaction) = reader.transaction(*hash).await?.filter(uses_nonce)
+            && let Some(transaction) = reader.transaction(*hash).await?
+            && transaction.uses_nonce(reader.address, nonce)
         {
             return Ok(Some((transaction, receipt)));
         }
@@ -354,13 +371,15 @@ pub(super) fn effect_of(sender: Address, payment: &TransferIntent, receipt: &Rec
     else {
         return Effect::Paid;
     };
+
     let logs = receipt.logs.iter().filter(|log| log.address == Address::from(token));
-    let logs =
-        logs.filter(|log| log.topics.first().is_none_or(|it| *it == Transfer::SIGNATURE_HASH));
+    let logs = logs
+        .filter(|log| log.topics.first().is_none_or(|topic| *topic == Transfer::SIGNATURE_HASH));
     let events: Vec<_> =
         logs.map(|log| Transfer::decode_raw_log(&log.topics, &log.data).ok()).collect();
-    let pays =
-        |it: &Transfer| it.from == sender && it.to == Address::from(to) && !it.amount.is_zero();
+    let pays = |event: &Transfer| {
+        event.from == sender && event.to == Address::from(to) && !event.amount.is_zero()
+    };
     if events.iter().flatten().any(pays) {
         Effect::Paid
     } else if events.iter().any(Option::is_none) {
@@ -382,12 +401,14 @@ async fn is_provably_unpaid(
     if receipt.status.is_zero() || !may_be_attempt(job, transaction) {
         return Ok(true);
     }
+
     // A receipt does not show that a token returned false. One that emitted any event may have paid
     // in a way of its own, and one that emitted none may break the standard.
     let Asset::Erc20(token) = payment.asset else { return Ok(false) };
     if receipt.logs.iter().any(|log| log.address == Address::from(token)) {
         return Ok(false);
     }
+
     let height: u64 = receipt.block_number.to();
     let balance = |height| reader.balance_of(recipient.into(), payment.asset, height);
     let (before, after) = tokio::try_join!(balance(height.saturating_sub(1)), balance(height))?;

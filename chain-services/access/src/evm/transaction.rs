@@ -117,11 +117,16 @@ impl UnsignedTransaction {
                 input,
             }
             .encoded_for_signing(),
-            None => {
-                let (chain_id, gas_price) = (Some(chain_id), fees.max);
-                TxLegacy { chain_id, nonce, gas_price, gas_limit, to, value, input }
-                    .encoded_for_signing()
+            None => TxLegacy {
+                chain_id: Some(chain_id),
+                nonce,
+                gas_price: fees.max,
+                gas_limit,
+                to,
+                value,
+                input,
             }
+            .encoded_for_signing(),
         }
     }
 
@@ -132,6 +137,7 @@ impl UnsignedTransaction {
             let call = Call { to: *tx.to.to()?, value: tx.value, input: tx.input };
             return Some(Self { nonce: tx.nonce, gas: tx.gas_limit, fees, call });
         }
+
         // The six fields come first in the list, before the three that EIP-155 adds.
         let tx = TxLegacy::rlp_decode_fields(&mut list_items(payload)?).ok()?;
         let call = Call { to: *tx.to.to()?, value: tx.value, input: tx.input };

@@ -45,8 +45,10 @@ impl CallBudget {
 
     /// Takes the next turn, or returns the wait for it.
     pub(super) fn take_turn(&mut self) -> Result<(), Duration> {
-        let (now, interval) = (Instant::now(), WINDOW.checked_div(self.rate()).unwrap_or(WINDOW));
-        let turn = self.last_turn.and_then(|it| it.checked_add(interval)).unwrap_or(now).max(now);
+        let now = Instant::now();
+        let interval = WINDOW.checked_div(self.rate()).unwrap_or(WINDOW);
+        let turn =
+            self.last_turn.and_then(|last| last.checked_add(interval)).unwrap_or(now).max(now);
         let wait = turn.duration_since(now).saturating_sub(TOLERANCE);
         if !wait.is_zero() {
             return Err(wait);

@@ -3,8 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quorate_http::CallError;
+use quorate_io::backoff::Backoff;
 use quorate_policy::chain::Chain;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
@@ -95,7 +96,8 @@ impl std::fmt::Debug for Endpoint {
 impl Endpoint {
     pub(super) fn new(
         chain: Chain,
-        (rpc, settings): (&RpcSettings, &EndpointSettings),
+        rpc: &RpcSettings,
+        settings: &EndpointSettings,
         identify: IdentityCheck,
         transport: Box<dyn Transport>,
     ) -> Self {
@@ -206,14 +208,14 @@ impl Endpoint {
     ) -> Result<Box<RawValue>, RpcError> {
         let _ticket = self.shared.gate.enter(self.priority, &self.queueing).await?;
         {
-            let mut health = self.health();
+            let mut health = self.shared.health.lock();
             health.calls_total = health.calls_total.saturating_add(1);
         }
 
         let started = Instant::now();
         let call = async { self.shared.transport.post(path, body).await?.unpack().await };
         let reply = tokio::time::timeout(timeout, call).await;
-        self.health().latency = started.elapsed();
+        self.shared.health.lock().latency = started.elapsed();
 
         match reply.unwrap_or(Err(CallError::TimedOut(timeout))) {
             Ok(reply) if path.is_some() => self.interpret(body, &reply, reply.http_api_content()),
@@ -239,7 +241,7 @@ impl Endpoint {
         match content {
             Content::Result(result) if reply.status == 200 => {
                 self.succeed();
-                self.health().refusals.note_success(request);
+                self.shared.health.lock().refusals.note_success(request);
                 Ok(result.to_owned())
             }
             Content::Error(error) => Err(self.error_of(request, reply, Some(error))),
@@ -252,23 +254,26 @@ impl Endpoint {
         let Reply { status, retry_after, .. } = *reply;
         let known = error.as_ref().and_then(|error| {
             // Solana names the cause of a failed preflight check in `data`.
-            let name = error.data.as_ref().and_then(|it| it.get("err")?.as_str()).unwrap_or("");
+            let name = error.data.as_ref().and_then(|data| data.get("err")?.as_str()).unwrap_or("");
             self.shared.errors.classify(error.code, &format!("{} {name}", error.message))
         });
-        let message = error.as_ref().map(|it| self.sanitize(&it.message));
+        let message = error.as_ref().map(|error| self.sanitize(&error.message));
         let message = message.unwrap_or_else(|| format!("HTTP status {status}"));
 
         // Providers also use 402 and 403 for a method or a range that the plan does not include.
         let is_rate_limit = match (status, known) {
             (429, _) | (_, Some(ErrorClass::RateLimited)) | (402, None) => true,
-            (403, None) => self.health().has_succeeded,
+            (403, None) => self.shared.health.lock().has_succeeded,
             _ => false,
         };
         if is_rate_limit {
             let is_explicit = matches!(status, 402 | 429)
                 || retry_after.is_some()
                 || self.shared.errors.classify(0, &message).is_some();
-            if !is_explicit && self.stats().is_up && self.health().refusals.note_refusal(request) {
+            if !is_explicit
+                && self.stats().is_up
+                && self.shared.health.lock().refusals.note_refusal(request)
+            {
                 let cause =
                     format!("refuses only this method ({message}); check the provider's plan");
                 return RpcError::RateLimited(format!("{}: {cause}", self.name()));
@@ -286,8 +291,8 @@ impl Endpoint {
             (_, _, Some(NodeError { code, data, .. })) => {
                 self.succeed();
                 let class = known.unwrap_or(ErrorClass::Unavailable);
-                let data = data.map(|it| self.shared.credentials.redact(&it.to_string()));
-                let data = data.and_then(|it| serde_json::from_str(&it).ok());
+                let data = data.map(|data| self.shared.credentials.redact(&data.to_string()));
+                let data = data.and_then(|text| serde_json::from_str(&text).ok());
                 return RpcError::Rejected { class, code, message, data };
             }
             (200, ..) => "the response is not JSON-RPC",
@@ -314,15 +319,15 @@ impl Endpoint {
             Err(_) => self.queueing.wait(identifying.lock()).await,
         };
         gate.check_pause()?;
-        self.health().identified.take_if(|at| at.elapsed() >= IDENTITY_INTERVAL);
-        if self.health().identified.is_some() {
+        self.shared.health.lock().identified.take_if(|at| at.elapsed() >= IDENTITY_INTERVAL);
+        if self.shared.health.lock().identified.is_some() {
             return Ok(());
         }
         // Calls of every priority wait for this one.
         let urgent = self.with_priority(Priority::Broadcast);
         match identify(urgent.clone(), *chain).await {
             Ok(true) => {
-                self.health().identified = Some(Instant::now());
+                self.shared.health.lock().identified = Some(Instant::now());
                 Ok(())
             }
             Ok(false) => {
@@ -335,11 +340,12 @@ impl Endpoint {
     }
 
     fn succeed(&self) {
-        let mut health = self.health();
+        let mut health = self.shared.health.lock();
         health.has_succeeded = true;
         // Neither an identity check nor a call that started before the pause proves a recovery.
         if health.failures > 0 && health.identified.is_some() && !self.is_paused() {
-            (health.failures, health.is_rate_limited) = (0, false);
+            health.failures = 0;
+            health.is_rate_limited = false;
             tracing::info!(target: LOG_TARGET, endpoint = self.name(), "RPC endpoint recovered");
         }
     }
@@ -349,7 +355,7 @@ impl Endpoint {
         if self.priority == Priority::Search {
             return RpcError::Unavailable(format!("{}: {cause}", self.name()));
         }
-        self.health().identified = None;
+        self.shared.health.lock().identified = None;
         self.pause(RpcError::Unavailable, cause, at_least)
     }
 
@@ -360,7 +366,9 @@ impl Endpoint {
         cause: &str,
         at_least: Option<Duration>,
     ) -> RpcError {
-        let (endpoint, gate, mut health) = (self.name(), &self.shared.gate, self.health());
+        let endpoint = self.name();
+        let gate = &self.shared.gate;
+        let mut health = self.shared.health.lock();
         let error = variant(format!("{endpoint}: {cause}"));
         // Concurrent calls fail together, and count once.
         if gate.is_paused() {
@@ -379,7 +387,7 @@ impl Endpoint {
         } else {
             FIRST_PAUSE
         };
-        let length = first.saturating_mul(2_u32.saturating_pow(health.failures)).min(MAX_PAUSE);
+        let length = Backoff::new(first, MAX_PAUSE).nth(health.failures);
         gate.pause(length.max(at_least.unwrap_or_default().min(MAX_RETRY_AFTER)), error.clone());
 
         health.failures = health.failures.saturating_add(1);
@@ -393,12 +401,12 @@ impl Endpoint {
 
     /// Returns a key by which the endpoint that should answer soonest sorts first.
     pub(super) fn expected_delay(&self) -> (bool, usize, Duration) {
-        (self.is_paused(), self.shared.gate.queued(), self.health().latency)
+        (self.is_paused(), self.shared.gate.queued(), self.shared.health.lock().latency)
     }
 
     /// Returns its counters.
     pub fn stats(&self) -> EndpointStats {
-        let health = self.health();
+        let health = self.shared.health.lock();
         EndpointStats {
             is_up: health.failures == 0,
             calls: health.calls_total,
@@ -406,10 +414,6 @@ impl Endpoint {
             calls_per_second: self.shared.gate.with_budget(|budget| budget.rate()),
             queued: self.shared.gate.queued(),
         }
-    }
-
-    fn health(&self) -> MutexGuard<'_, Health> {
-        self.shared.health.lock()
     }
 }
 

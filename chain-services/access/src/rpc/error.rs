@@ -106,13 +106,13 @@ pub fn too_few(answers: usize, needed: usize, errors: Vec<RpcError>) -> RpcError
     let causes = Vec::from_iter(errors.iter().map(ToString::to_string)).join("; ");
     let summary = format!("{answers} of {needed} required endpoints answered: {causes}");
     let classes = Vec::from_iter(errors.iter().map(RpcError::class));
-    let count = |class| classes.iter().filter(|it| **it == class).count();
+    let count = |class| classes.iter().filter(|other| **other == class).count();
     let is_agreed = |class| class != ErrorClass::Unavailable && count(class) >= needed;
 
     let mut rejections = errors;
-    rejections.retain(|it| matches!(it, RpcError::Rejected { .. }));
+    rejections.retain(|error| matches!(error, RpcError::Rejected { .. }));
     let rejected = rejections.len();
-    let best = rejections.into_iter().max_by_key(|it| is_agreed(it.class()));
+    let best = rejections.into_iter().max_by_key(|error| is_agreed(error.class()));
     if let Some(RpcError::Rejected { class, code, message, data }) = best
         && rejected >= needed
     {

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::{sync::Notify, time::Instant};
 
 use super::{ErrorClass, RpcError, budget::CallBudget};
@@ -39,8 +39,20 @@ pub enum Priority {
     Search,
 }
 
-/// A call's priority and its number in the order of arrival.
-type Position = (Priority, u64);
+/// A call's place in the queue.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    priority: Priority,
+    /// Its number in the order of arrival.
+    arrival: u64,
+}
+
+/// A time during which no call starts.
+struct Pause {
+    start: Instant,
+    length: Duration,
+    cause: RpcError,
+}
 
 /// The admission control of one endpoint.
 pub(super) struct Gate(Mutex<State>);
@@ -54,8 +66,7 @@ struct State {
     running_searches: usize,
     calls_since_search: usize,
     calls_since_blocks: usize,
-    /// The start and length of the last pause, and its cause.
-    pause: Option<(Instant, Duration, RpcError)>,
+    pause: Option<Pause>,
 }
 
 /// A call's place in the queue, and then its connection. Dropping it frees either.
@@ -93,46 +104,43 @@ impl Gate {
         record: &QueueRecord,
     ) -> Result<Ticket<'_>, RpcError> {
         let signal = Arc::new(Notify::new());
-        let ticket = Ticket { gate: self, position: self.state().enqueue(priority, &signal) };
+        let ticket = Ticket { gate: self, position: self.0.lock().enqueue(priority, &signal) };
         loop {
-            let Some(wait) = self.state().try_start(ticket.position)? else { return Ok(ticket) };
+            let Some(wait) = self.0.lock().try_start(ticket.position)? else { return Ok(ticket) };
             let _ = record.wait(tokio::time::timeout(wait, signal.notified())).await;
         }
     }
 
     pub(super) fn pause(&self, length: Duration, cause: RpcError) {
-        let mut state = self.state();
-        state.pause = Some((Instant::now(), length, cause));
+        let mut state = self.0.lock();
+        state.pause = Some(Pause { start: Instant::now(), length, cause });
         state.waiting.values().for_each(|signal| signal.notify_one());
     }
 
     pub(super) fn is_paused(&self) -> bool {
-        self.state().remaining_pause() != Ok(None)
+        self.0.lock().remaining_pause() != Ok(None)
     }
 
     /// Fails during a pause that calls do not wait for.
     pub(super) fn check_pause(&self) -> Result<(), RpcError> {
-        self.state().remaining_pause().map(drop)
+        self.0.lock().remaining_pause().map(drop)
     }
 
     pub(super) fn queued(&self) -> usize {
-        self.state().waiting.len()
+        self.0.lock().waiting.len()
     }
 
     pub(super) fn with_budget<T>(&self, action: impl FnOnce(&mut CallBudget) -> T) -> T {
-        action(&mut self.state().budget)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock()
+        action(&mut self.0.lock().budget)
     }
 }
 
 impl State {
     fn enqueue(&mut self, priority: Priority, signal: &Arc<Notify>) -> Position {
         self.arrivals = self.arrivals.wrapping_add(1);
-        self.waiting.insert((priority, self.arrivals), Arc::clone(signal));
-        (priority, self.arrivals)
+        let position = Position { priority, arrival: self.arrivals };
+        self.waiting.insert(position, Arc::clone(signal));
+        position
     }
 
     /// Starts a call, or returns the longest wait before it tries again.
@@ -146,14 +154,15 @@ impl State {
         if let Err(wait) = self.budget.take_turn() {
             return Ok(Some(wait));
         }
+
         self.waiting.remove(&position);
         self.running = self.running.saturating_add(1);
-        if position.0 == Priority::Search {
+        if position.priority == Priority::Search {
             self.running_searches = self.running_searches.saturating_add(1);
             self.calls_since_search = 0;
         } else {
             self.calls_since_search = self.calls_since_search.saturating_add(1);
-            self.calls_since_blocks = match position.0 {
+            self.calls_since_blocks = match position.priority {
                 Priority::Blocks => 0,
                 _ => self.calls_since_blocks.saturating_add(1),
             };
@@ -163,7 +172,7 @@ impl State {
     }
 
     fn remaining_pause(&self) -> Result<Option<Duration>, RpcError> {
-        let Some((start, length, cause)) = &self.pause else { return Ok(None) };
+        let Some(Pause { start, length, cause }) = &self.pause else { return Ok(None) };
         let is_awaited = cause.class() == ErrorClass::RateLimited && *length <= MAX_AWAITED_PAUSE;
         match length.saturating_sub(start.elapsed()) {
             Duration::ZERO => Ok(None),
@@ -174,14 +183,26 @@ impl State {
 
     /// Returns the call that may take a connection.
     fn next(&self) -> Option<(&Position, &Arc<Notify>)> {
-        let blocks = self.waiting.range((Priority::Blocks, 0)..(Priority::Search, 0)).next();
-        let blocks = blocks.filter(|_| self.calls_since_blocks >= CALLS_BETWEEN_BLOCKS);
-        let other = blocks.or_else(|| self.waiting.range(..(Priority::Search, 0)).next());
-        let search = self.waiting.range((Priority::Search, 0)..).next();
-        let search = search.filter(|_| self.running_searches < self.connections.div_ceil(2));
-        let is_search_due = self.calls_since_search >= CALLS_BETWEEN_SEARCHES;
-        let next = if is_search_due { search.or(other) } else { other.or(search) };
-        next.filter(|_| self.running < self.connections)
+        if self.running >= self.connections {
+            return None;
+        }
+        let first_of = |priority| Position { priority, arrival: 0 };
+        let searches = first_of(Priority::Search);
+
+        let mut other = self.waiting.range(..searches).next();
+        if self.calls_since_blocks >= CALLS_BETWEEN_BLOCKS {
+            other = self.waiting.range(first_of(Priority::Blocks)..searches).next().or(other);
+        }
+        if self.running_searches >= self.connections.div_ceil(2) {
+            return other;
+        }
+
+        let search = self.waiting.range(searches..).next();
+        if self.calls_since_search >= CALLS_BETWEEN_SEARCHES {
+            search.or(other)
+        } else {
+            other.or(search)
+        }
     }
 
     fn wake_next(&self) {
@@ -193,10 +214,10 @@ impl State {
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        let mut state = self.gate.state();
+        let mut state = self.gate.0.lock();
         if state.waiting.remove(&self.position).is_none() {
             state.running = state.running.saturating_sub(1);
-            if self.position.0 == Priority::Search {
+            if self.position.priority == Priority::Search {
                 state.running_searches = state.running_searches.saturating_sub(1);
             }
         }

@@ -16,8 +16,10 @@ pub(super) struct MethodRefusals(HashMap<String, u8>);
 impl MethodRefusals {
     /// Notes a refusal by an endpoint that was working. Returns whether the method is at fault.
     pub(super) fn note_refusal(&mut self, request: &str) -> bool {
-        let fits = |method: &&str| self.0.len() < MAX_METHODS || self.0.contains_key(*method);
-        let Some(method) = method_of(request).filter(fits) else { return false };
+        let Some(method) = method_of(request) else { return false };
+        if self.0.len() >= MAX_METHODS && !self.0.contains_key(method) {
+            return false;
+        }
         let count = self.0.entry(method.to_owned()).or_default();
         *count = count.saturating_add(1);
         *count > MAX_PAUSES
@@ -37,5 +39,5 @@ fn method_of(request: &str) -> Option<&str> {
     struct Request<'a> {
         method: &'a str,
     }
-    serde_json::from_str::<Request<'_>>(request).ok().map(|it| it.method)
+    serde_json::from_str::<Request<'_>>(request).ok().map(|request| request.method)
 }

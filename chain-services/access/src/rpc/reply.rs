@@ -75,8 +75,8 @@ impl Reply {
 
         match serde_json::from_slice(&self.body) {
             Ok(Response { error: Some(ErrorObject { code, message, data }), .. }) => {
-                let data = data.map(RawValue::get).filter(|it| it.len() <= MAX_ERROR_DATA);
-                let data = data.and_then(|it| serde_json::from_str(it).ok());
+                let data = data.map(RawValue::get).filter(|text| text.len() <= MAX_ERROR_DATA);
+                let data = data.and_then(|text| serde_json::from_str(text).ok());
                 Content::Error(NodeError { code, message, data })
             }
             Ok(Response { result: Some(result), .. }) => Content::Result(result),

@@ -59,7 +59,7 @@ pub fn chain(
     let identify: IdentityCheck = |_, _| Box::pin(async { Ok(true) });
     let all = rpc.endpoints.iter().enumerate().map(|(index, settings)| {
         let transport = Box::new(ScriptedTransport(index, Arc::clone(&script)));
-        Endpoint::new(chain, (&rpc, settings), identify, transport)
+        Endpoint::new(chain, &rpc, settings, identify, transport)
     });
     let endpoints = Endpoints { all: all.collect(), quorum: rpc.quorum };
     (ChainSettings::with_defaults(chain, rpc), endpoints)

@@ -80,7 +80,8 @@ impl EndpointSettings {
                 .map(|key| reader.text(&table, key, Some("")).filter(|text| !text.is_empty()));
         let rate =
             reader.integer(&table, "calls_per_second", Some(0), 1, MAX_CALLS_PER_SECOND.into());
-        let calls_per_second = rate.and_then(|it| u32::try_from(it).ok()).filter(|it| *it > 0);
+        let calls_per_second =
+            rate.and_then(|rate| u32::try_from(rate).ok()).filter(|rate| *rate > 0);
         let basic_auth_file = basic_auth_file.map(|file| base.join(file));
         let proxy = Proxy::read(reader, &table, base);
 
@@ -137,8 +138,8 @@ fn basic_auth(file: &Path) -> Result<SecretHeader, String> {
 }
 
 fn header_name(name: String) -> Result<String, String> {
-    let is_valid = hyper::header::HeaderName::try_from(name.as_str()).is_ok();
-    is_valid
-        .then_some(name)
-        .ok_or_else(|| "header must be a header name, such as \"x-api-key\"".into())
+    match hyper::header::HeaderName::try_from(name.as_str()) {
+        Ok(_) => Ok(name),
+        Err(_) => Err("header must be a header name, such as \"x-api-key\"".into()),
+    }
 }

@@ -48,10 +48,10 @@ impl BalanceQuery {
         Some(Self { owner, asset, account })
     }
 
-    fn amount(&self, account: Option<&AccountData>) -> Option<u64> {
-        let (account, Some(mint)) = (account?, token_address(self.asset)) else {
-            return account.map(|it| it.lamports);
-        };
+    /// Returns `None` if the account does not hold the owner's asset.
+    fn amount_in(&self, account: &AccountData) -> Option<u64> {
+        let Some(mint) = token_address(self.asset) else { return Some(account.lamports) };
+
         // An associated token account can be given to another owner, so its address is no proof.
         let data = BASE64.decode(&account.data.0).ok()?;
         let amount = data.strip_prefix(mint.solana()?)?.strip_prefix(self.owner.solana()?)?;
@@ -59,19 +59,36 @@ impl BalanceQuery {
     }
 }
 
-/// Reads at most [`MAX_ACCOUNTS`] balances in one call. Also returns their slot.
+/// The balances that one call has read.
+pub(super) struct SlotBalances {
+    pub(super) slot: u64,
+    /// By owner and asset. A missing account counts as zero.
+    pub(super) amounts: BTreeMap<(Address, Asset), u64>,
+}
+
+/// Reads at most [`MAX_ACCOUNTS`] balances in one call.
 pub(super) async fn read_amounts(
     endpoint: &Endpoint,
     queries: &[BalanceQuery],
-) -> Result<(u64, Vec<u64>), RpcError> {
-    let names: Vec<String> = queries.iter().map(|it| it.account.to_string()).collect();
+) -> Result<SlotBalances, RpcError> {
+    let names: Vec<String> = queries.iter().map(|query| query.account.to_string()).collect();
     let slice = json!({"offset": 0, "length": TOKEN_FIELDS});
     let config = json!({"encoding": "base64", "commitment": FINALIZED, "dataSlice": slice});
     let found: AtSlot<Vec<Option<AccountData>>> =
         endpoint.call("getMultipleAccounts", json!([names, config])).await?;
     check_count(endpoint, found.value.len(), queries.len())?;
-    let amounts = queries.iter().zip(&found.value).map(|(it, data)| it.amount(data.as_ref()));
-    Ok((found.context.slot, amounts.map(Option::unwrap_or_default).collect()))
+
+    let mut amounts = BTreeMap::new();
+    for (query, account) in queries.iter().zip(found.value) {
+        let amount = account.and_then(|account| query.amount_in(&account));
+        amounts.insert((query.owner, query.asset), amount.unwrap_or(0));
+    }
+    Ok(SlotBalances { slot: found.context.slot, amounts })
+}
+
+/// Returns the mints of the tokens among these pairs.
+pub(super) fn mints_of(pairs: &[(Address, Asset)]) -> BTreeSet<Address> {
+    pairs.iter().filter_map(|(_, asset)| token_address(*asset)).collect()
 }
 
 /// The balances of a Solana cluster at one endpoint.
@@ -87,38 +104,40 @@ impl SolanaBalances {
 
     pub(crate) async fn read(&self, pairs: &[(Address, Asset)]) -> Result<Reading, RpcError> {
         let programs = self.programs(pairs).await?;
-        let (mut queries, mut is_read) = (Vec::new(), Vec::new());
-        for query in pairs.iter().map(|pair| BalanceQuery::of(*pair, &programs)) {
-            is_read.push(query.is_some());
-            queries.extend(query);
-        }
-        let (mut slots, mut found) = (Vec::new(), Vec::new());
+        let queries: Vec<BalanceQuery> =
+            pairs.iter().filter_map(|pair| BalanceQuery::of(*pair, &programs)).collect();
+
+        let mut slots = BTreeSet::new();
+        let mut balances = BTreeMap::new();
         for chunk in queries.chunks(MAX_ACCOUNTS) {
-            let (slot, amounts) = read_amounts(&self.endpoint, chunk).await?;
-            slots.push(slot);
-            found.extend(amounts);
+            let found = read_amounts(&self.endpoint, chunk).await?;
+            slots.insert(found.slot);
+            balances.extend(found.amounts);
         }
-        let heights = match slots.iter().min().zip(slots.iter().max()) {
-            Some((first, last)) => *first..=*last,
-            None => {
-                let slot =
-                    self.endpoint.call("getSlot", json!([{"commitment": FINALIZED}])).await?;
-                slot..=slot
-            }
+
+        let heights = if let (Some(first), Some(last)) = (slots.first(), slots.last()) {
+            *first..=*last
+        } else {
+            let slot = self.endpoint.call("getSlot", json!([{"commitment": FINALIZED}])).await?;
+            slot..=slot
         };
-        let mut found = found.into_iter().map(Into::into);
-        let amounts = is_read.into_iter().map(|it| it.then(|| found.next()).flatten()).collect();
+        let amounts =
+            pairs.iter().map(|pair| balances.get(pair).copied().map(Into::into)).collect();
         Ok(Reading { heights, hash: None, amounts })
     }
 
-    /// Looks up the mints that are not known yet.
+    /// Returns the programs of all known mints, after it has looked up the new ones.
     async fn programs(&self, pairs: &[(Address, Asset)]) -> Result<MintPrograms, RpcError> {
-        let known = || self.programs.lock();
-        let mints: BTreeSet<Address> = pairs.iter().filter_map(|it| token_address(it.1)).collect();
-        let new: Vec<Address> = mints.into_iter().filter(|it| !known().contains_key(it)).collect();
-        let (accounts, _) = node::accounts(&self.endpoint, &new, FINALIZED).await?;
-        let found = new.into_iter().zip(accounts);
-        known().extend(found.filter_map(|(mint, it)| Some((mint, it?.token_program()?))));
-        Ok(known().clone())
+        let mut new_mints = Vec::from_iter(mints_of(pairs));
+        new_mints.retain(|mint| !self.programs.lock().contains_key(mint));
+        let (accounts, _) = node::accounts(&self.endpoint, &new_mints, FINALIZED).await?;
+
+        let mut known = self.programs.lock();
+        for (mint, account) in new_mints.into_iter().zip(accounts) {
+            if let Some(program) = account.and_then(|account| account.token_program()) {
+                known.insert(mint, program);
+            }
+        }
+        Ok(known.clone())
     }
 }

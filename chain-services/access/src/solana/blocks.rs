@@ -93,6 +93,15 @@ struct EncodedTransaction {
     transaction: (String, IgnoredAny),
 }
 
+/// One balance of a known token, as a part of its owner's difference.
+struct TokenChange<'a> {
+    balance: &'a TokenBalance,
+    asset: Asset,
+    owner: Address,
+    /// The amount, negated for a balance from before the transaction.
+    change: i128,
+}
+
 impl Accounts {
     /// Returns the first signature, which identifies the transaction.
     fn id(&self) -> Option<&String> {
@@ -108,33 +117,37 @@ impl Entry {
     /// Returns whether it has all balances. Without one, a movement would go unnoticed, or a whole
     /// balance would pass for a deposit.
     fn is_complete(&self, directory: &Directory) -> bool {
-        let (keys, meta) = (&self.transaction.account_keys, &self.meta);
-        let is_token_program =
-            |key: &AccountKey| TOKEN_PROGRAMS.iter().any(|it| it.0 == key.pubkey);
+        let keys = &self.transaction.account_keys;
+        let meta = &self.meta;
         let has_tokens = match (&meta.pre_token_balances, &meta.post_token_balances) {
             (Some(before), Some(after)) => {
                 before.iter().chain(after).all(|balance| balance.is_complete(keys, directory))
             }
-            (None, None) => !keys.iter().any(is_token_program),
+            (None, None) => !keys.iter().any(|key| is_token_program(&key.pubkey)),
             _ => false,
         };
         has_tokens
             && !keys.is_empty()
-            && [meta.pre_balances.len(), meta.post_balances.len()] == [keys.len(); 2]
+            && meta.pre_balances.len() == keys.len()
+            && meta.post_balances.len() == keys.len()
     }
 
-    /// Returns each balance of a known token with its asset and owner, and its amount, which is
-    /// negated for a balance from before the transaction.
-    fn token_changes(
-        &self,
-        directory: &Directory,
-    ) -> impl Iterator<Item = (&TokenBalance, (Asset, Address), i128)> {
-        let before = self.meta.pre_token_balances.iter().flatten().map(|it| (it, -1));
-        let after = self.meta.post_token_balances.iter().flatten().map(|it| (it, 1));
-        before.chain(after).filter_map(|(it, sign)| {
-            let asset = Asset::SplMint(*address(&it.mint)?.solana()?);
-            let owner = address(it.owner.as_ref().filter(|_| directory.tokens.contains(&asset))?)?;
-            Some((it, (asset, owner), it.amount()?.saturating_mul(sign)))
+    /// Returns the balances of known tokens, from before and after the transaction.
+    fn token_changes(&self, directory: &Directory) -> impl Iterator<Item = TokenChange<'_>> {
+        let before = self.meta.pre_token_balances.iter().flatten().map(|balance| (balance, -1));
+        let after = self.meta.post_token_balances.iter().flatten().map(|balance| (balance, 1));
+        before.chain(after).filter_map(|(balance, sign)| {
+            let asset = Asset::SplMint(*address(&balance.mint)?.solana()?);
+            if !directory.tokens.contains(&asset) {
+                return None;
+            }
+            let owner = address(balance.owner.as_ref()?)?;
+            Some(TokenChange {
+                balance,
+                asset,
+                owner,
+                change: balance.amount()?.saturating_mul(sign),
+            })
         })
     }
 }
@@ -158,6 +171,10 @@ fn address(text: &str) -> Option<Address> {
     (bs58::decode(text).onto(&mut bytes).ok()? == bytes.len()).then_some(Address::Solana(bytes))
 }
 
+fn is_token_program(text: &str) -> bool {
+    TOKEN_PROGRAMS.iter().any(|(id, _)| *id == text)
+}
+
 fn is_signature(text: &str) -> bool {
     bs58::decode(text).onto(&mut [0; 64]) == Ok(64)
 }
@@ -171,8 +188,7 @@ fn is_unsignable(version: &Value) -> bool {
 /// Only a legacy transaction lists all its accounts itself.
 fn may_concern(json: &RawValue, version: &Value, directory: &Directory) -> bool {
     let is_relevant = |word: &str| {
-        TOKEN_PROGRAMS.iter().any(|program| program.0 == word)
-            || address(word).is_some_and(|named| directory.has(named))
+        is_token_program(word) || address(word).is_some_and(|named| directory.has(named))
     };
     version != "legacy" || words(json).any(is_relevant)
 }
@@ -187,11 +203,15 @@ impl Differences {
         let mut all = Self::default();
         let Balances { pre_balances, post_balances, .. } = &entry.meta;
         for ((key, before), after) in keys.iter().zip(pre_balances).zip(post_balances) {
-            if let Some(key) = key.filter(|_| before != after) {
+            if let Some(key) = *key
+                && before != after
+            {
                 all.add((Asset::Native, key), i128::from(*after).saturating_sub((*before).into()));
             }
         }
-        entry.token_changes(directory).for_each(|(_, key, change)| all.add(key, change));
+        for token in entry.token_changes(directory) {
+            all.add((token.asset, token.owner), token.change);
+        }
         all
     }
 
@@ -204,12 +224,39 @@ impl Differences {
         self.0.get(&key).copied().unwrap_or(0)
     }
 
-    /// Returns the owners who gained an asset, or who lost it.
-    fn owners(&self, asset: Asset, has_gained: bool) -> impl Iterator<Item = Address> {
-        let sign = if has_gained { 1 } else { -1 };
-        let found =
-            self.0.iter().filter(move |((own, _), it)| *own == asset && it.signum() == sign);
-        found.map(|((_, owner), _)| *owner)
+    /// Returns the owners whose difference in an asset has this sign.
+    fn owners(&self, asset: Asset, sign: i128) -> Vec<Address> {
+        let mut owners = Vec::new();
+        for (&(changed, owner), change) in &self.0 {
+            if changed == asset && change.signum() == sign {
+                owners.push(owner);
+            }
+        }
+        owners
+    }
+
+    fn recipients(&self, asset: Asset) -> Vec<Address> {
+        self.owners(asset, 1)
+    }
+
+    fn senders(&self, asset: Asset) -> Vec<Address> {
+        self.owners(asset, -1)
+    }
+
+    /// Returns the other side of a change: the recipients of a loss, or else the senders.
+    fn counterparties(&self, asset: Asset, change: i128) -> Vec<Address> {
+        if change.is_negative() { self.recipients(asset) } else { self.senders(asset) }
+    }
+
+    /// Returns the asset and amount by which an outflow is described. Tokens sort after the coin,
+    /// which may only have paid the fee.
+    fn main_loss(&self, signer: Address) -> (Asset, Amount) {
+        for (&(asset, owner), change) in self.0.iter().rev() {
+            if owner == signer && change.is_negative() {
+                return (asset, amount(*change));
+            }
+        }
+        (Asset::Native, Amount::ZERO)
     }
 }
 
@@ -273,8 +320,8 @@ impl SolanaBlocks {
         let block: AccountsBlock = self.0.call("getBlock", json!([slot, config])).await?;
 
         // Hashes go into events, so they must be well-formed.
-        let [Some(hash), Some(parent)] =
-            [&block.blockhash, &block.previous_blockhash].map(|it| address(it))
+        let (Some(hash), Some(parent)) =
+            (address(&block.blockhash), address(&block.previous_blockhash))
         else {
             return Err(self.0.invalid("malformed blockhash"));
         };
@@ -303,11 +350,11 @@ impl SolanaBlocks {
 
     /// Returns the time of a block. An estimate would differ from that of other endpoints.
     async fn seconds(&self, slot: u64, stated: Option<u64>) -> Result<u64, RpcError> {
-        let time = match stated {
-            Some(_) => stated,
-            None => self.0.call("getBlockTime", json!([slot])).await?,
-        };
-        time.ok_or_else(|| {
+        if let Some(seconds) = stated {
+            return Ok(seconds);
+        }
+        let seconds: Option<u64> = self.0.call("getBlockTime", json!([slot])).await?;
+        seconds.ok_or_else(|| {
             self.0
                 .invalid(format_args!("block {slot} has no time; use an endpoint that records it"))
         })
@@ -363,14 +410,9 @@ impl SolanaBlocks {
         if keys.contains(&None) {
             return Ok(false);
         }
-        let signers: Vec<Address> = listed
-            .iter()
-            .zip(&keys)
-            .filter(|(it, _)| it.signer)
-            .filter_map(|(_, key)| *key)
-            .collect();
+        let signers: Vec<Address> = entry.transaction.signers().collect();
         let own_signers: Vec<Address> =
-            signers.iter().copied().filter(|it| directory.has(*it)).collect();
+            signers.iter().copied().filter(|signer| directory.has(*signer)).collect();
 
         let changes = Differences::of(entry, &keys, directory);
         if own_signers.is_empty() && !changes.0.keys().any(|(_, owner)| directory.has(*owner)) {
@@ -387,14 +429,8 @@ impl SolanaBlocks {
 
         let log = &mut ChangeLog { directory, transaction: signature.clone(), block };
         for signer in &own_signers {
-            let lost = |&(&(_, owner), change): &(&(Asset, Address), &i128)| {
-                owner == *signer && change.is_negative()
-            };
-            // Tokens sort after the coin, which may only have paid the fee.
-            let value =
-                changes.0.iter().rfind(lost).map(|((asset, _), change)| (*asset, amount(*change)));
-            let value = value.unwrap_or((Asset::Native, Amount::ZERO));
-            let recipients = changes.owners(value.0, true);
+            let value @ (asset, _) = changes.main_loss(*signer);
+            let recipients = changes.recipients(asset);
             let outflow =
                 Movement::new(MovementKind::Transaction, *signer, signature, value, recipients);
             log.add_movement(with_fingerprints(
@@ -410,8 +446,8 @@ impl SolanaBlocks {
             if *change == 0 || !directory.has(owner) || own_signers.contains(&owner) {
                 continue;
             }
-            let (value, others) =
-                ((asset, amount(*change)), changes.owners(asset, change.is_negative()));
+            let value = (asset, amount(*change));
+            let others = changes.counterparties(asset, *change);
             if change.is_positive() {
                 let deposit = Movement::new(MovementKind::Deposit, owner, signature, value, others);
                 deposits.insert((asset, owner), log.add_movement(deposit));

@@ -3,7 +3,7 @@
 use quorate_policy::solana::LAMPORTS_PER_SIGNATURE;
 
 use super::message::{fee, max_unit_price};
-use crate::{driver::Problem, obstacle::Obstacle};
+use crate::{driver::Problem, obstacle::Obstacle, rpc::reached_by};
 
 /// The lowest price that Helius recommends (helius-labs/atlas-priority-fee-estimator,
 /// `src/rpc_server.rs`).
@@ -34,12 +34,10 @@ impl MarketPrice {
     /// Returns the highest prices that a quorum reaches. Each is ranked by itself, so that an
     /// endpoint cannot pair a plausible one with an extreme one.
     pub(super) fn ranked(views: &[Self], quorum: usize) -> Option<Self> {
-        let rank = |price: fn(&Self) -> u64| {
-            let mut all = Vec::from_iter(views.iter().map(price));
-            all.sort_unstable();
-            all.into_iter().nth_back(quorum.saturating_sub(1))
-        };
-        Some(Self { required: rank(|it| it.required)?, offer: rank(|it| it.offer)? })
+        Some(Self {
+            required: reached_by(quorum, views.iter().map(|view| view.required))?,
+            offer: reached_by(quorum, views.iter().map(|view| view.offer))?,
+        })
     }
 
     /// Returns the offer, doubled for each earlier attempt, as far as the cap allows.
@@ -49,19 +47,21 @@ impl MarketPrice {
         number: u8,
         fee_cap: u64,
     ) -> Result<u64, Obstacle> {
-        let max = max_unit_price(unit_limit, fee_cap).filter(|max| *max >= self.required);
-        let max = max.ok_or_else(|| {
-            let next_step = if fee_cap < LAMPORTS_PER_SIGNATURE {
-                "cancel the transfer, and choose a higher cap"
-            } else {
-                "the relayer continues when fees fall"
-            };
-            let fee = fee(unit_limit, self.required);
-            let detail =
-                format!("the fee of {fee} lamports is above the cap of {fee_cap}; {next_step}");
-            Obstacle::new(Problem::FeeAboveCap, detail)
-        })?;
-        Ok(self.offer.saturating_mul(2_u64.saturating_pow(number.into())).min(max))
+        if let Some(max) = max_unit_price(unit_limit, fee_cap)
+            && max >= self.required
+        {
+            return Ok(self.offer.saturating_mul(2_u64.saturating_pow(number.into())).min(max));
+        }
+
+        let next_step = if fee_cap < LAMPORTS_PER_SIGNATURE {
+            "cancel the transfer, and choose a higher cap"
+        } else {
+            "the relayer continues when fees fall"
+        };
+        let fee = fee(unit_limit, self.required);
+        let detail =
+            format!("the fee of {fee} lamports is above the cap of {fee_cap}; {next_step}");
+        Err(Obstacle::new(Problem::FeeAboveCap, detail))
     }
 }
 

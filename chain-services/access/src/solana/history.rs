@@ -57,8 +57,8 @@ impl<'a> MarkerHistory<'a> {
             bs58::decode(&entry.signature).onto(&mut bytes).ok()?;
             let signature = Signature::from_bytes(&bytes);
             let mut attempts = job.attempts.iter().chain(&job.earlier_attempts);
-            let attempt =
-                attempts.find(|it| key.verify_strict(&it.transaction, &signature).is_ok());
+            let attempt = attempts
+                .find(|attempt| key.verify_strict(&attempt.transaction, &signature).is_ok());
             Some((entry, attempt?.as_ref()))
         })
     }
@@ -96,12 +96,15 @@ impl<'a> MarkerHistory<'a> {
     fn parse_effect(&self, found: &Value) -> Option<Effect> {
         let list = |path| found.pointer(path)?.as_array();
         let address = |key: &Value| {
-            Address::parse(key.get("pubkey")?.as_str()?).ok().filter(|it| it.solana().is_some())
+            Address::parse(key.get("pubkey")?.as_str()?)
+                .ok()
+                .filter(|address| address.solana().is_some())
         };
         let keys = list("/transaction/message/accountKeys")?;
         let keys: Vec<Address> = keys.iter().map(address).collect::<Option<_>>()?;
         let index = keys.iter().position(|key| *key == self.marker)?;
-        let lamports = |path| list(path).filter(|it| it.len() == keys.len())?.get(index)?.as_u64();
+        let lamports =
+            |path| list(path).filter(|balances| balances.len() == keys.len())?.get(index)?.as_u64();
         Some(Effect {
             lamports_before: lamports("/meta/preBalances")?,
             lamports_after: lamports("/meta/postBalances")?,

@@ -28,7 +28,9 @@ impl AttemptTerms {
         list(&mut rest, 32)?;
         let (blockhash, rest) = rest.split_first_chunk()?;
         let (instructions, mut rest) = rest.split_first()?;
-        let (mut limit, mut price) = (None, None);
+
+        let mut limit = None;
+        let mut price = None;
         for _ in 0..*instructions {
             rest = rest.get(1..)?;
             // Only ComputeBudget instructions and the memo, which comes last, have no accounts.

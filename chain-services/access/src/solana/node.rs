@@ -9,7 +9,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
 use super::fees::MarketPrice;
-use crate::rpc::{Endpoint, Endpoints, ErrorClass, RpcError, too_few};
+use crate::rpc::{Answers, Endpoint, Endpoints, ErrorClass, RpcError, too_few};
 
 pub(super) const CONFIRMED: &str = "confirmed";
 pub(super) const FINALIZED: &str = "finalized";
@@ -59,6 +59,13 @@ pub(super) struct AccountInfo {
 pub(super) struct Clock {
     pub(super) slot: u64,
     pub(super) time_ms: u64,
+}
+
+/// A balance with the slot at which it was read. Balances sort by their amount.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Balance {
+    pub(super) amount: u64,
+    pub(super) slot: u64,
 }
 
 /// A token.
@@ -118,7 +125,9 @@ pub(super) async fn accounts(
     // Only the start of an account is needed, and others choose the size of theirs.
     let slice = json!({"offset": 0, "length": 128});
     let config = json!({"encoding": "base64", "commitment": commitment, "dataSlice": slice});
-    let (mut all, mut slot) = (Vec::new(), u64::MAX);
+
+    let mut all = Vec::new();
+    let mut slot = u64::MAX;
     for chunk in addresses.chunks(MAX_ACCOUNTS) {
         let names: Vec<String> = chunk.iter().map(Address::to_string).collect();
         let found: AtSlot<Vec<Option<AccountInfo>>> =
@@ -134,16 +143,17 @@ pub(super) async fn accounts(
 pub(super) async fn final_clock(endpoint: &Endpoint) -> Result<Clock, RpcError> {
     let address = Address::parse(CLOCK_SYSVAR).ok();
     let (mut found, slot) = accounts(endpoint, address.as_slice(), FINALIZED).await?;
-    let timestamp = found.pop().flatten().and_then(|it| it.bytes_at(CLOCK_TIMESTAMP));
-    let seconds = timestamp.and_then(|it| u64::try_from(i64::from_le_bytes(it)).ok());
-    let malformed = || RpcError::Invalid(format!("{}: malformed clock sysvar", endpoint.name()));
+    let timestamp = found.pop().flatten().and_then(|clock| clock.bytes_at(CLOCK_TIMESTAMP));
+    let seconds = timestamp.and_then(|bytes| u64::try_from(i64::from_le_bytes(bytes)).ok());
+    let malformed = || endpoint.invalid("malformed clock sysvar");
     Ok(Clock { slot, time_ms: seconds.ok_or_else(malformed)?.saturating_mul(1_000) })
 }
 
 pub(super) fn check_count(endpoint: &Endpoint, got: usize, asked: usize) -> Result<(), RpcError> {
-    let wrong =
-        || RpcError::Invalid(format!("{}: {got} results for {asked} items", endpoint.name()));
-    (got == asked).then_some(()).ok_or_else(wrong)
+    if got != asked {
+        return Err(endpoint.invalid(format_args!("{got} results for {asked} items")));
+    }
+    Ok(())
 }
 
 pub(super) async fn is_blockhash_valid(
@@ -170,35 +180,37 @@ impl Node {
 
     pub(super) async fn slot(&self, commitment: &str) -> Result<u64, RpcError> {
         let config = &json!([{"commitment": commitment}]);
-        self.0.ranked(|it| async move { it.call("getSlot", config.clone()).await }).await
+        self.0
+            .ranked(|endpoint| async move { endpoint.call("getSlot", config.clone()).await })
+            .await
     }
 
-    /// Returns the balance of an account and the slot at which it was read.
-    pub(super) async fn lamports(&self, address: Address) -> Result<(u64, u64), RpcError> {
-        let read = |it: Endpoint| async move {
-            let (account, slot) = account(&it, address).await?;
-            Ok((account.map_or(0, |it| it.lamports), slot))
+    /// Returns the balance of an account.
+    pub(super) async fn lamports(&self, address: Address) -> Result<Balance, RpcError> {
+        let read = |endpoint: Endpoint| async move {
+            let (account, slot) = account(&endpoint, address).await?;
+            Ok(Balance { amount: account.map_or(0, |account| account.lamports), slot })
         };
         self.0.ranked(read).await
     }
 
-    /// Returns the balance of an owner's associated token account and the slot.
-    pub(super) async fn tokens(&self, owner: Address, mint: Mint) -> Result<(u64, u64), RpcError> {
-        let address = associated_token_account(&owner, &mint.address, mint.program);
-        let read = |it: Endpoint| async move {
-            let (account, slot) = account(&it, address.unwrap_or(owner)).await?;
-            Ok((
-                account.and_then(|it| it.bytes_at(TOKEN_AMOUNT)).map_or(0, u64::from_le_bytes),
-                slot,
-            ))
+    /// Returns the balance of an owner's associated token account.
+    pub(super) async fn tokens(&self, owner: Address, mint: Mint) -> Result<Balance, RpcError> {
+        let address =
+            associated_token_account(&owner, &mint.address, mint.program).unwrap_or(owner);
+        let read = |endpoint: Endpoint| async move {
+            let (account, slot) = account(&endpoint, address).await?;
+            let amount = account.and_then(|account| account.bytes_at(TOKEN_AMOUNT));
+            Ok(Balance { amount: amount.map_or(0, u64::from_le_bytes), slot })
         };
         self.0.ranked(read).await
     }
 
     /// Returns `None` if no token program owns the address.
     pub(super) async fn mint(&self, address: Address) -> Result<Option<Mint>, RpcError> {
-        let read = |it: Endpoint| async move {
-            Ok(account(&it, address).await?.0.and_then(|account| {
+        let read = |endpoint: Endpoint| async move {
+            let (account, _) = account(&endpoint, address).await?;
+            Ok(account.and_then(|account| {
                 let [decimals] = account.bytes_at(MINT_DECIMALS)?;
                 Some(Mint { address, program: account.token_program()?, decimals })
             }))
@@ -211,17 +223,21 @@ impl Node {
         &self,
         address: Address,
     ) -> Result<bool, RpcError> {
-        let read = |it: Endpoint| async move {
-            Ok(account(&it, address).await?.0.is_some_and(|it| it.token_program().is_some()))
+        let read = |endpoint: Endpoint| async move {
+            let (account, _) = account(&endpoint, address).await?;
+            Ok(account.is_some_and(|account| account.token_program().is_some()))
         };
         self.0.agreed(read).await
     }
 
     /// Returns the finalized balances of accounts.
     pub(super) async fn final_balances(&self, addresses: &[Address]) -> Result<Vec<u64>, RpcError> {
-        let read = |it: Endpoint| async move {
-            let (found, _) = accounts(&it, addresses, FINALIZED).await?;
-            Ok(found.iter().map(|it| it.as_ref().map_or(0, |it| it.lamports)).collect())
+        let read = |endpoint: Endpoint| async move {
+            let (found, _) = accounts(&endpoint, addresses, FINALIZED).await?;
+            Ok(found
+                .into_iter()
+                .map(|account| account.map_or(0, |account| account.lamports))
+                .collect())
         };
         self.0.agreed(read).await
     }
@@ -232,17 +248,18 @@ impl Node {
         struct Latest {
             blockhash: String,
         }
-        let read = |it: Endpoint| async move {
+        let read = |endpoint: Endpoint| async move {
             let latest: AtSlot<Latest> =
-                it.call("getLatestBlockhash", json!([{"commitment": FINALIZED}])).await?;
+                endpoint.call("getLatestBlockhash", json!([{"commitment": FINALIZED}])).await?;
             let blockhash = Address::parse(&latest.value.blockhash).ok();
-            Ok((latest.context.slot, blockhash.and_then(|it| it.solana().copied())))
+            Ok((latest.context.slot, blockhash.and_then(|hash| hash.solana().copied())))
         };
-        let answers = self.0.all(read).await;
-        let mut offers = Vec::from_iter(answers.iter().flatten().copied());
+        let Answers { values: mut offers, errors } = self.0.answers(read).await;
         if offers.is_empty() {
-            return Err(too_few(0, 1, answers.into_iter().filter_map(Result::err).collect()));
+            return Err(too_few(0, 1, errors));
         }
+
+        // The newest is tried first.
         offers.sort_unstable();
         // A false blockhash would use up one of the round's attempts.
         for blockhash in offers.into_iter().rev().filter_map(|(_, blockhash)| blockhash) {
@@ -255,8 +272,8 @@ impl Node {
 
     /// Returns whether a quorum accepts a blockhash.
     pub(super) async fn is_valid(&self, blockhash: [u8; 32]) -> Result<bool, RpcError> {
-        let read = |it: Endpoint| async move {
-            Ok(is_blockhash_valid(&it, blockhash, CONFIRMED).await?.value)
+        let read = |endpoint: Endpoint| async move {
+            Ok(is_blockhash_valid(&endpoint, blockhash, CONFIRMED).await?.value)
         };
         self.0.ranked(read).await
     }
@@ -268,14 +285,14 @@ impl Node {
         struct Sample {
             prioritization_fee: u64,
         }
-        let read = |it: Endpoint| async move {
-            let samples: Vec<Sample> = it.call("getRecentPrioritizationFees", json!([[]])).await?;
-            let samples = samples.iter().map(|it| it.prioritization_fee).collect();
+        let read = |endpoint: Endpoint| async move {
+            let samples: Vec<Sample> =
+                endpoint.call("getRecentPrioritizationFees", json!([[]])).await?;
+            let samples = samples.iter().map(|sample| sample.prioritization_fee).collect();
             Ok(MarketPrice::of(samples, min_fee_rate))
         };
-        let (answers, quorum) = (self.0.all(read).await, self.0.quorum());
-        let views = Vec::from_iter(answers.iter().flatten().copied());
-        let errors = answers.into_iter().filter_map(Result::err).collect();
+        let Answers { values: views, errors } = self.0.answers(read).await;
+        let quorum = self.0.quorum();
         MarketPrice::ranked(&views, quorum).ok_or_else(|| too_few(views.len(), quorum, errors))
     }
 
@@ -290,8 +307,9 @@ impl Node {
         let config =
             json!({"encoding": "base64", "commitment": CONFIRMED, "replaceRecentBlockhash": true});
         let params = &json!([BASE64.encode(assemble(message, &[0; 64])), config]);
-        let read = |it: Endpoint| async move {
-            let outcome: AtSlot<Outcome> = it.call("simulateTransaction", params.clone()).await?;
+        let read = |endpoint: Endpoint| async move {
+            let outcome: AtSlot<Outcome> =
+                endpoint.call("simulateTransaction", params.clone()).await?;
             Ok(match outcome.value {
                 Outcome { err: Some(error), .. } => Simulation::Failed(error.to_string()),
                 Outcome { units_consumed, .. } => {

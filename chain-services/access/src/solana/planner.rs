@@ -44,11 +44,30 @@ const RECLAIM_FEE: u64 = 4 * LAMPORTS_PER_SIGNATURE;
 struct Budget {
     lamports: u64,
     /// The mints read in this step, with the sender's balances.
-    tokens: BTreeMap<Asset, (Mint, u64)>,
+    tokens: BTreeMap<Asset, TokenBalance>,
     /// The tokens that attempts in flight will spend, by mint.
     reserved_tokens: BTreeMap<Asset, u64>,
     /// The lamports that token transfers lack.
     shortfall: u64,
+}
+
+/// The sender's balance of a token.
+#[derive(Clone, Copy)]
+struct TokenBalance {
+    mint: Mint,
+    amount: u64,
+}
+
+/// A job that needs an attempt with this number.
+struct DueJob<'a> {
+    job: &'a Job,
+    number: u8,
+}
+
+/// A job whose newest attempt can still land, for this fee.
+struct InFlight<'a> {
+    job: &'a Job,
+    fee: u64,
 }
 
 /// An attempt that lacks only its blockhash.
@@ -84,13 +103,15 @@ impl Budget {
 
     /// Checks that the sender can pay a job and `costs` in lamports.
     fn check(&mut self, job: &Job, costs: u64) -> Result<(), Obstacle> {
-        let (balance, is_native) = (self.lamports, job.payment.asset == Asset::Native);
+        let balance = self.lamports;
+        let is_native = job.payment.asset == Asset::Native;
         let amount = if is_native { saturating_u64(job.payment.amount) } else { 0 };
         let spent = amount.saturating_add(costs);
         let needed = spent.saturating_add(MIN_BALANCE);
         if balance == spent || balance >= needed {
             return Ok(());
         }
+
         if !is_native {
             self.shortfall = self.shortfall.saturating_add(needed.saturating_sub(balance));
         }
@@ -106,28 +127,29 @@ impl SolanaDriver {
     pub(super) async fn plan_attempts(&self, work: &Workload) -> Result<Plan, RpcError> {
         let mut plan = Plan::default();
         let (mut due, in_flight) = self.due_jobs(work, &mut plan).await?;
-        plan.next_plan_at =
-            (!in_flight.is_empty()).then(|| work.monotonic_now.plus_ms(IN_FLIGHT_PAUSE_MS));
+        if !in_flight.is_empty() {
+            plan.next_plan_at = Some(work.monotonic_now.plus_ms(IN_FLIGHT_PAUSE_MS));
+        }
 
         let capacity = self.account.settings.max_in_flight.saturating_sub(in_flight.len());
         let queued =
             Obstacle::new(Problem::Queued, "earlier transfers of the sender are being sent; wait");
         if due.is_empty() || capacity == 0 {
-            due.iter().for_each(|(job, _)| queued.report(job, &mut plan));
+            queued.report_all(due.iter().map(|due| due.job), &mut plan);
             return Ok(plan);
         }
 
-        let (lamports, _) = self.node.lamports(self.sender).await?;
+        let lamports = self.node.lamports(self.sender).await?.amount;
         let mut budget = Budget { lamports, ..Budget::default() };
-        for (job, fee) in &in_flight {
+        for InFlight { job, fee } in &in_flight {
             budget.reserve(job, fee.saturating_add(MARKER_LAMPORTS));
         }
 
         let price = self.market_price().await?;
         // Rounds that have started come first.
-        due.sort_by_key(|(_, number)| *number == 0);
+        due.sort_by_key(|due| due.number == 0);
         let mut checked = Vec::new();
-        for (job, number) in due {
+        for DueJob { job, number } in due {
             if checked.len() >= capacity.min(MAX_DRAFTS) {
                 queued.report(job, &mut plan);
                 continue;
@@ -137,8 +159,9 @@ impl SolanaDriver {
                 Err(obstacle) => obstacle.report_for_token_top_up(job, &mut plan),
             }
         }
-        let top_up = Amount::from_u64(budget.shortfall.saturating_add(RECLAIM_FEE));
-        plan.top_up = (budget.shortfall > 0).then_some(top_up);
+        if budget.shortfall > 0 {
+            plan.top_up = Some(Amount::from_u64(budget.shortfall.saturating_add(RECLAIM_FEE)));
+        }
 
         if checked.is_empty() {
             return Ok(plan);
@@ -148,7 +171,8 @@ impl SolanaDriver {
         for Checked { job, number, token, unit_limit, unit_price } in checked {
             match self.message(job, token, SolanaOptions { blockhash, unit_limit, unit_price }) {
                 Ok(transaction) => {
-                    let (marker, key) = (marker_of(job), round_id(&job.id, job.round));
+                    let marker = marker_of(job);
+                    let key = round_id(&job.id, job.round);
                     plan.cleanups.push((marker.reclaimable_from_ms(), marker.seed().into()));
                     plan.drafts.push(Draft { transaction, number, claims: vec![(job.id, key)] });
                 }
@@ -158,50 +182,61 @@ impl SolanaDriver {
         Ok(plan)
     }
 
-    /// Returns the jobs that need an attempt with its number, and those in flight with their fee.
+    /// Returns the jobs that need an attempt, and those in flight.
     async fn due_jobs<'a>(
         &self,
         work: &'a Workload,
         plan: &mut Plan,
-    ) -> Result<(Vec<(&'a Job, u8)>, Vec<(&'a Job, u64)>), RpcError> {
-        let (mut due, mut in_flight, mut validity) = (Vec::new(), Vec::new(), BTreeMap::new());
+    ) -> Result<(Vec<DueJob<'a>>, Vec<InFlight<'a>>), RpcError> {
+        let mut due = Vec::new();
+        let mut in_flight = Vec::new();
+        let mut validity = BTreeMap::new();
         for job in &work.jobs {
-            let is_signed =
-                job.has_lost_signature || job.attempts.iter().any(|it| it.signed().is_some());
-            if job.progress == Progress::Used && (is_signed || job.attempts.is_empty()) {
-                let marker = marker_of(job).address(self.sender).unwrap_or(self.sender);
-                let detail = if is_signed {
-                    format!(
-                        "the transfer may be paid, but the endpoints do not show which transaction created marker {marker}; use endpoints with full history, and do not pay again"
-                    )
-                } else {
-                    format!(
-                        "marker {marker} exists, so no further attempt can pay; look up the transaction that created it, which may have paid the transfer"
-                    )
-                };
-                Obstacle::new(Problem::ConflictKeyUsed, detail).report(job, plan);
+            if job.progress == Progress::Used {
+                self.report_used_marker(job, plan);
             }
-
             if job.progress != Progress::Pending {
                 continue;
             }
 
-            let newest = job.attempts.last().filter(|it| it.signed().is_some() || !job.may_attempt);
-            if let Some(terms) = newest.and_then(|it| AttemptTerms::parse(&it.transaction)) {
-                let is_valid = match validity.get(&terms.blockhash) {
-                    Some(known) => *known,
-                    None => self.node.is_valid(terms.blockhash).await?,
+            if let Some(newest) = job.attempts.last()
+                && (newest.signed().is_some() || !job.may_attempt)
+                && let Some(terms) = AttemptTerms::parse(&newest.transaction)
+            {
+                let is_valid = match validity.entry(terms.blockhash) {
+                    Entry::Occupied(known) => *known.get(),
+                    Entry::Vacant(new) => *new.insert(self.node.is_valid(terms.blockhash).await?),
                 };
-                validity.insert(terms.blockhash, is_valid);
                 if is_valid {
-                    in_flight.push((job, terms.fee));
+                    in_flight.push(InFlight { job, fee: terms.fee });
                     continue;
                 }
             }
 
-            due.extend(next_number(job).filter(|_| job.may_attempt).map(|number| (job, number)));
+            if job.may_attempt
+                && let Some(number) = next_number(job)
+            {
+                due.push(DueJob { job, number });
+            }
         }
         Ok((due, in_flight))
+    }
+
+    /// Blocks a job whose marker exists, although no attempt is known to have created it.
+    fn report_used_marker(&self, job: &Job, plan: &mut Plan) {
+        let marker = marker_of(job).address(self.sender).unwrap_or(self.sender);
+        let detail = if job.has_lost_signature || job.has_signed_attempt() {
+            format!(
+                "the transfer may be paid, but the endpoints do not show which transaction created marker {marker}; use endpoints with full history, and do not pay again"
+            )
+        } else if job.attempts.is_empty() {
+            format!(
+                "marker {marker} exists, so no further attempt can pay; look up the transaction that created it, which may have paid the transfer"
+            )
+        } else {
+            return;
+        };
+        Obstacle::new(Problem::ConflictKeyUsed, detail).report(job, plan);
     }
 
     /// Checks the recipient, the funds and the fee of an attempt, and reserves the funds.
@@ -220,13 +255,11 @@ impl SolanaDriver {
             _ => (None, 0),
         };
 
-        let (cap, deposits) = (saturating_u64(job.fee_cap), rent.saturating_add(MARKER_LAMPORTS));
-        let price = |unit_limit| market.unit_price(unit_limit, number, cap);
+        let deposits = rent.saturating_add(MARKER_LAMPORTS);
+        let price = |unit_limit| market.unit_price(unit_limit, number, saturating_u64(job.fee_cap));
         // A failed simulation would not say which funds are missing.
-        budget.check(
-            job,
-            deposits.saturating_add(fee(MIN_COMPUTE_UNITS, price(MIN_COMPUTE_UNITS)?)),
-        )?;
+        let lowest_fee = fee(MIN_COMPUTE_UNITS, price(MIN_COMPUTE_UNITS)?);
+        budget.check(job, deposits.saturating_add(lowest_fee))?;
 
         if self.node.is_owned_by_token_program(job.payment.recipient).await? {
             let detail = "the recipient is a token account or a mint, and funds sent to it would be lost; cancel the transfer and pay the owner's address";
@@ -260,14 +293,15 @@ impl SolanaDriver {
         address: Address,
         budget: &mut Budget,
     ) -> Result<(Mint, u64), Obstacle> {
-        let (mint, balance) = match budget.tokens.entry(job.payment.asset) {
+        let TokenBalance { mint, amount: balance } = match budget.tokens.entry(job.payment.asset) {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(entry) => {
                 let mint = self.node.mint(address).await?.ok_or_else(|| {
                     let detail = format!("{address} is not a mint on this cluster; cancel the transfer and check the policy's asset");
                     Obstacle::new(Problem::WouldRevert, detail)
                 })?;
-                *entry.insert((mint, self.node.tokens(self.sender, mint).await?.0))
+                let amount = self.node.tokens(self.sender, mint).await?.amount;
+                *entry.insert(TokenBalance { mint, amount })
             }
         };
 
@@ -283,7 +317,7 @@ impl SolanaDriver {
 
         let has_account =
             match associated_token_account(&job.payment.recipient, &address, mint.program) {
-                Some(account) => self.node.lamports(account).await?.0 > 0,
+                Some(account) => self.node.lamports(account).await?.amount > 0,
                 None => false,
             };
         Ok((mint, if has_account { 0 } else { token_account_rent(mint.program) }))
@@ -295,12 +329,8 @@ impl SolanaDriver {
         token: Option<SolanaToken>,
         options: SolanaOptions,
     ) -> Result<Vec<u8>, Obstacle> {
-        solana_attempt(self.sender, &marker_of(job), &job.payment, token, options).ok_or_else(
-            || {
-                let detail =
-                    "no Solana transaction can pay this amount of this asset; cancel the transfer";
-                Obstacle::new(Problem::WouldRevert, detail)
-            },
-        )
+        let detail = "no Solana transaction can pay this amount of this asset; cancel the transfer";
+        solana_attempt(self.sender, &marker_of(job), &job.payment, token, options)
+            .ok_or_else(|| Obstacle::new(Problem::WouldRevert, detail))
     }
 }

@@ -37,24 +37,19 @@ pub(super) struct Status {
     confirmation_status: Option<String>,
 }
 
-impl Status {
-    fn is(&self, commitment: &str) -> bool {
-        self.confirmation_status.as_deref() == Some(commitment)
-    }
-}
-
 /// Returns the number of the round's next attempt, unless it gets no more.
 pub(super) fn next_number(job: &Job) -> Option<u8> {
-    let next = job.attempts.iter().map(|it| it.number.saturating_add(1)).max().unwrap_or(0);
+    let next =
+        job.attempts.iter().map(|attempt| attempt.number.saturating_add(1)).max().unwrap_or(0);
     (next < MAX_NUMBERED_ATTEMPTS && legacy_marker(job).is_none()).then_some(next)
 }
 
 fn inclusion(hash: &str, slot: u64, attempt: Option<&AttemptRecord>) -> Inclusion {
-    let terms = attempt.and_then(|it| AttemptTerms::parse(&it.transaction));
+    let terms = attempt.and_then(|attempt| AttemptTerms::parse(&attempt.transaction));
     Inclusion {
         hash: hash.to_owned(),
         block: slot,
-        fee: Amount::from_u64(terms.map_or(0, |it| it.fee)),
+        fee: Amount::from_u64(terms.map_or(0, |terms| terms.fee)),
     }
 }
 
@@ -75,38 +70,56 @@ pub(super) async fn view(
 
     let mut all = Vec::new();
     for (((job, expiry), marker), account) in jobs.iter().zip(expiries).zip(markers).zip(found) {
-        let landed = job.attempts.iter().filter_map(|attempt| {
-            let hash = &attempt.signed()?.hash;
-            let status = statuses.get(hash)?;
-            Some((status, inclusion(hash, status.slot, Some(attempt))))
-        });
-        let (mut paid, mut failed): (Vec<_>, Vec<_>) = landed.partition(|(it, _)| it.err.is_none());
-        all.push(match paid.pop() {
-            Some((status, inclusion)) if status.is(FINALIZED) => Progress::Final(inclusion),
-            Some((status, inclusion)) if status.is(CONFIRMED) => Progress::Included(inclusion),
-            Some(_) => Progress::Pending,
-            None if account.is_some() || may_be_reclaimed(job) => {
-                match progress_from_history(endpoint, job, sender, marker).await {
-                    // A third party's transaction must not stop the account's other transfers.
-                    Err(RpcError::Rejected { .. } | RpcError::Invalid(_)) => Progress::Used,
-                    other => other?,
-                }
+        let LandedAttempts { paid, failed } = LandedAttempts::of(job, &statuses);
+        let progress = if let Some(paid) = paid {
+            paid
+        } else if account.is_some() || may_be_reclaimed(job) {
+            match progress_from_history(endpoint, job, sender, marker).await {
+                // A third party's transaction must not stop the account's other transfers.
+                Err(RpcError::Rejected { .. } | RpcError::Invalid(_)) => Progress::Used,
+                other => other?,
             }
-            None if expiry.is_none_or(|slot| slot > final_slot) => Progress::Pending,
-            None => match failed.pop() {
-                Some((_, inclusion)) => Progress::Unpaid(Problem::Reverted, inclusion),
-                None => {
-                    let problem = if job.is_abandoned {
-                        Problem::Expired
-                    } else {
-                        Problem::AttemptsExhausted
-                    };
-                    Progress::Unpaid(problem, inclusion("", final_slot, None))
-                }
-            },
-        });
+        } else if expiry.is_none_or(|slot| slot > final_slot) {
+            Progress::Pending
+        } else if let Some(failed) = failed {
+            Progress::Unpaid(Problem::Reverted, failed)
+        } else {
+            let problem =
+                if job.is_abandoned { Problem::Expired } else { Problem::AttemptsExhausted };
+            Progress::Unpaid(problem, inclusion("", final_slot, None))
+        };
+        all.push(progress);
     }
     Ok(all)
+}
+
+/// A job's newest attempts that are in a block.
+#[derive(Default)]
+struct LandedAttempts {
+    /// The progress according to one that has succeeded.
+    paid: Option<Progress>,
+    failed: Option<Inclusion>,
+}
+
+impl LandedAttempts {
+    fn of(job: &Job, statuses: &BTreeMap<String, Status>) -> Self {
+        let mut landed = Self::default();
+        for attempt in &job.attempts {
+            let Some(signed) = attempt.signed() else { continue };
+            let Some(status) = statuses.get(&signed.hash) else { continue };
+            let inclusion = inclusion(&signed.hash, status.slot, Some(attempt));
+            if status.err.is_some() {
+                landed.failed = Some(inclusion);
+                continue;
+            }
+            landed.paid = Some(match status.confirmation_status.as_deref() {
+                Some(FINALIZED) => Progress::Final(inclusion),
+                Some(CONFIRMED) => Progress::Included(inclusion),
+                _ => Progress::Pending,
+            });
+        }
+        landed
+    }
 }
 
 /// Returns whether the marker may have been emptied. From then on, neither its absence nor its
@@ -137,10 +150,10 @@ async fn expiry_slot(
     let mut latest = clock.slot;
     for attempt in job.earlier_attempts.iter().chain(&job.attempts).rev() {
         // A node that is behind also rejects a blockhash that it has not seen yet.
-        let has_seen = clock.time_ms >= attempt.created_ms.saturating_add(CLOCK_MARGIN_MS);
-        let Some(terms) = AttemptTerms::parse(&attempt.transaction).filter(|_| has_seen) else {
+        if clock.time_ms < attempt.created_ms.saturating_add(CLOCK_MARGIN_MS) {
             return Ok(None);
-        };
+        }
+        let Some(terms) = AttemptTerms::parse(&attempt.transaction) else { return Ok(None) };
         let valid = is_blockhash_valid(endpoint, terms.blockhash, FINALIZED).await?;
         if valid.value || valid.context.slot < clock.slot {
             return Ok(None);
@@ -180,7 +193,11 @@ pub(super) async fn statuses(
         let found: AtSlot<Vec<Option<Status>>> =
             endpoint.call("getSignatureStatuses", params).await?;
         check_count(endpoint, found.value.len(), chunk.len())?;
-        all.extend(chunk.iter().cloned().zip(found.value).filter_map(|(key, it)| Some((key, it?))));
+        for (signature, status) in chunk.iter().zip(found.value) {
+            if let Some(status) = status {
+                all.insert(signature.clone(), status);
+            }
+        }
     }
     Ok(all)
 }

@@ -41,12 +41,13 @@ impl SolanaDriver {
         }
 
         let funded = self.funded_markers(work, plan).await?;
-        let Some(fee_cap) = work.cancellation_fee_cap.filter(|_| !funded.is_empty()) else {
+        let Some(fee_cap) = work.cancellation_fee_cap else { return Ok(()) };
+        if funded.is_empty() {
             return Ok(());
-        };
+        }
 
         // The chain takes the fee first, and that must leave the minimum balance.
-        let spare = self.node.lamports(self.sender).await?.0.saturating_sub(MIN_BALANCE);
+        let spare = self.node.lamports(self.sender).await?.amount.saturating_sub(MIN_BALANCE);
         let is_deposit_address = self.account.wallet.address != self.account.main.address;
         if spare < LAMPORTS_PER_SIGNATURE && is_deposit_address {
             // Waiting would keep a worker running for every emptied deposit address.
@@ -63,13 +64,11 @@ impl SolanaDriver {
 
         let blockhash = self.node.blockhash().await?;
         let options = SolanaOptions { blockhash, unit_limit: MIN_COMPUTE_UNITS, unit_price };
-        let messages =
-            funded.chunks(MAX_MARKERS).filter_map(|it| solana_reclaim(self.sender, it, options));
-        plan.drafts.extend(messages.map(|transaction| Draft {
-            transaction,
-            number: 0,
-            claims: Vec::new(),
-        }));
+        for markers in funded.chunks(MAX_MARKERS) {
+            if let Some(transaction) = solana_reclaim(self.sender, markers, options) {
+                plan.drafts.push(Draft { transaction, number: 0, claims: Vec::new() });
+            }
+        }
         Ok(())
     }
 
@@ -85,13 +84,14 @@ impl SolanaDriver {
         let addresses: Vec<Address> =
             markers.iter().map(|marker| address(marker).unwrap_or(self.sender)).collect();
         let balances = self.node.final_balances(&addresses).await?;
+
         let mut funded = Vec::new();
         for ((seed, marker), balance) in work.due_cleanups.iter().zip(markers).zip(balances) {
             // Nodes sign only the exact amount. If somebody has added lamports, the remainder could
             // be below the minimum balance and fail the whole transaction.
-            match marker.filter(|_| balance == MARKER_LAMPORTS) {
-                Some(marker) => funded.push(marker),
-                None => plan.finished_cleanups.push(seed.clone()),
+            match marker {
+                Some(marker) if balance == MARKER_LAMPORTS => funded.push(marker),
+                _ => plan.finished_cleanups.push(seed.clone()),
             }
         }
         Ok(funded)

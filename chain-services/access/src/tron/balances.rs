@@ -56,11 +56,11 @@ impl TronBalances {
         let owner = TronAddress::of(owner).ok_or_else(misdirected)?;
         if asset == Asset::Native {
             let body = json!({"address": owner.to_hex()});
-            let account: Account = post(&self.0, (SOLID, "getaccount"), body).await?;
+            let account: Account = post(&self.0, SOLID, "getaccount", body).await?;
             return Ok(Some(account.balance.into()));
         }
         let token = TronAddress::of_token(asset).ok_or_else(misdirected)?;
-        Ok(match node::simulate(&self.0, SOLID, (owner, token), &balance_call(owner)).await? {
+        Ok(match node::simulate(&self.0, SOLID, owner, token, &balance_call(owner)).await? {
             Simulation::Succeeded { output, .. } => {
                 output.first_chunk().copied().map(Amount::from_be_bytes)
             }

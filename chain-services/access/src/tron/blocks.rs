@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use alloy_primitives::B256;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset},
@@ -17,7 +17,7 @@ use serde_json::{Value, json, value::RawValue};
 
 use super::{
     node::{self, LATEST, SOLID, post},
-    receipt::{Receipt, TokenTransfer},
+    receipt::{InnerPayment, Receipt, TokenTransfer},
     transaction::{TRANSFER_CONTRACT, TRIGGER_SMART_CONTRACT, TronAddress, id_of},
 };
 use crate::{
@@ -145,16 +145,19 @@ impl TronBlocks {
     /// Downloads the whole newest block, which saves [`Self::block`] a call.
     pub async fn head(&self) -> Result<Head, RpcError> {
         let HeadCache { height, mut final_height, mut final_id, finality_read_at, .. } =
-            *self.cache();
+            *self.cache.lock();
         let recent = finality_read_at.filter(|at| at.abs_diff(height) < FINALITY_INTERVAL);
         if recent.is_none() {
             let solid = node::block(&self.endpoint, SOLID, None).await?;
-            (final_height, final_id) = (solid.number, solid.id);
+            final_height = solid.number;
+            final_id = solid.id;
         }
+
         let block = self.download(json!({"detail": true})).await?;
-        let (height, hash) = (block.header().number, Some(hex::encode(block.id)));
+        let height = block.header().number;
+        let hash = Some(hex::encode(block.id));
         let finality_read_at = recent.or(Some(height));
-        *self.cache() =
+        *self.cache.lock() =
             HeadCache { height, final_height, final_id, finality_read_at, newest: Some(block) };
         Ok(Head {
             height,
@@ -169,7 +172,7 @@ impl TronBlocks {
         let block = self.block_at(height).await?;
         let scanner = &self.filter.scanner(directory).await?;
         let contracts = directory.tokens.iter().copied().filter_map(TronAddress::of_token);
-        let tokens = Vec::from_iter(contracts.map(|it| hex::encode(it.0)));
+        let tokens = Vec::from_iter(contracts.map(|contract| hex::encode(contract.0)));
 
         let mut found = Block {
             height,
@@ -212,12 +215,14 @@ impl TronBlocks {
         if hex::encode(block.id) != hash {
             return Err(self.endpoint.invalid(format_args!("block {height} is of another branch")));
         }
-        let (mut all, mut is_saved) = (Vec::new(), false);
+
+        let mut all = Vec::new();
+        let mut is_saved = false;
         let add = |entry: Entry<'_>| {
             let Some((transaction, receipt)) = entry.parsed else { return true };
             let Some(origin) = transaction.sender() else { return true };
             is_saved |= receipt.has_internal_transactions();
-            for (from, to, amount) in receipt.inner_payments() {
+            for InnerPayment { from, to, amount } in receipt.inner_payments() {
                 if directory.has(from) || directory.has(to) {
                     let transaction = receipt.id.clone();
                     all.push(InnerTransfer { transaction, origin, from, to, amount });
@@ -230,7 +235,7 @@ impl TronBlocks {
     }
 
     async fn block_at(&self, height: u64) -> Result<FullBlock, RpcError> {
-        let cached = self.cache().newest.take_if(|it| it.header().number == height);
+        let cached = self.cache.lock().newest.take_if(|block| block.header().number == height);
         let block = match cached {
             Some(block) => block,
             None => self.download(json!({"id_or_num": height.to_string(), "detail": true})).await?,
@@ -300,7 +305,7 @@ impl TronBlocks {
     }
 
     async fn download(&self, query: Value) -> Result<FullBlock, RpcError> {
-        post(&self.endpoint, (LATEST, "getblock"), query).await
+        post(&self.endpoint, LATEST, "getblock", query).await
     }
 
     /// Downloads a block's receipts. Those of an empty block are an empty object or an empty list.
@@ -308,7 +313,7 @@ impl TronBlocks {
         &self,
         height: u64,
     ) -> Result<T, RpcError> {
-        post(&self.endpoint, (LATEST, "gettransactioninfobyblocknum"), json!({"num": height})).await
+        post(&self.endpoint, LATEST, "gettransactioninfobyblocknum", json!({"num": height})).await
     }
 
     /// Returns a block's receipts by their transactions' ids, or `None` if they must be read singly.
@@ -328,17 +333,13 @@ impl TronBlocks {
 
     /// Returns `None` if the receipt is larger than one reply may be.
     async fn receipt(&self, id: &str, height: u64) -> Result<Option<Box<RawValue>>, RpcError> {
-        match post(&self.endpoint, (LATEST, "gettransactioninfobyid"), json!({"value": id})).await {
+        match post(&self.endpoint, LATEST, "gettransactioninfobyid", json!({"value": id})).await {
             Err(error) if error.class() == ErrorClass::TooLarge => Ok(None),
             json => match with_id(json?) {
                 Some((named, json)) if named == id => Ok(Some(json)),
                 _ => Err(self.mismatch(height)),
             },
         }
-    }
-
-    fn cache(&self) -> MutexGuard<'_, HeadCache> {
-        self.cache.lock()
     }
 }
 
@@ -361,7 +362,10 @@ impl Entry<'_> {
         let owner =
             field::<String>(self.json, "/raw_data/contract/0/parameter/value/owner_address");
         let sender = owner.and_then(|text| TronAddress::from_hex(&text)?.to_address());
-        if let Some((id, sender)) = id.zip(sender.filter(|sender| directory.has(*sender))) {
+        if let Some(id) = id
+            && let Some(sender) = sender
+            && directory.has(sender)
+        {
             let raw = field::<String>(self.json, "/raw_data_hex");
             let exact = raw.and_then(|raw| fingerprint_of(&raw, id, directory));
             block.movements.push(Movement::unreadable(sender, &hex::encode(id), exact));
@@ -395,6 +399,11 @@ impl Transaction {
         &contract.parameter.value
     }
 
+    fn kind(&self) -> &str {
+        let [contract] = &self.raw_data.contract;
+        &contract.kind
+    }
+
     fn sender(&self) -> Option<Address> {
         TronAddress::from_hex(&self.arguments().owner_address)?.to_address()
     }
@@ -402,35 +411,35 @@ impl Transaction {
     /// Returns whether `amount` is TRX that it sends. In other contract types, it can be that of a
     /// TRC-10 token.
     fn has_coins(&self) -> bool {
-        let [contract] = &self.raw_data.contract;
-        [TRANSFER_CONTRACT.1, TRIGGER_SMART_CONTRACT.1].contains(&contract.kind.as_str())
+        [TRANSFER_CONTRACT.name, TRIGGER_SMART_CONTRACT.name].contains(&self.kind())
     }
 
     /// Adds its movements and changes. Returns whether a watched address has sent it. Adds nothing
     /// and returns `None` if no valid block can hold this transaction and receipt.
     fn add_changes(&self, receipt: &Receipt, log: &mut ChangeLog<'_>) -> Option<bool> {
-        let (arguments, directory) = (self.arguments(), log.directory);
+        let directory = log.directory;
+        let arguments = self.arguments();
         let Some(sender) = self.sender() else {
             // Shielded transfers have no owner.
-            let [contract] = &self.raw_data.contract;
-            return (contract.kind == SHIELDED_TRANSFER_CONTRACT).then_some(false);
+            return (self.kind() == SHIELDED_TRANSFER_CONTRACT).then_some(false);
         };
+
         let destination =
             TronAddress::from_hex(&arguments.to_address).and_then(TronAddress::to_address);
         let sun = if self.has_coins() { u64::try_from(arguments.amount).ok()? } else { 0 };
-        let [contract] = &self.raw_data.contract;
-        let lacks_amount = sun == 0 && contract.kind == TRANSFER_CONTRACT.1;
+        let lacks_amount = sun == 0 && self.kind() == TRANSFER_CONTRACT.name;
         if lacks_amount || (sun > 0 && destination.is_none()) || !receipt.has_known_result() {
             return None;
         }
+
         let coins = (Asset::Native, Amount::from_u64(sun));
         let tokens = receipt.token_transfers(&directory.tokens)?;
 
         if directory.has(sender) {
             let exact = Some(fingerprint_of(&self.raw_data_hex, self.id, directory)?);
-            let sent = || tokens.iter().filter(|it| it.from == sender);
-            let value = sent().next().map_or(coins, |it| it.value);
-            let recipients = sent().map(|it| it.to).chain(destination);
+            let sent = || tokens.iter().filter(|transfer| transfer.from == sender);
+            let value = sent().next().map_or(coins, |transfer| transfer.value);
+            let recipients = sent().map(|transfer| transfer.to).chain(destination);
             log.add_movement(Movement {
                 exact,
                 ..Movement::new(MovementKind::Transaction, sender, &receipt.id, value, recipients)
@@ -462,11 +471,11 @@ impl Transaction {
     fn mentions(&self, tokens: &[String], scanner: &MentionScanner<'_>) -> Vec<Address> {
         // Other contract types, such as staking, move their sender's TRX without a change.
         if !self.has_coins() {
-            return Vec::from_iter(self.sender().filter(|it| scanner.directory.has(*it)));
+            return Vec::from_iter(self.sender().filter(|sender| scanner.directory.has(*sender)));
         }
         let Arguments { to_address, data, .. } = self.arguments();
         let input = alloy_primitives::hex::decode(data).unwrap_or_default();
-        if is_token_transfer(&input) && tokens.iter().any(|it| to_address.ends_with(it)) {
+        if is_token_transfer(&input) && tokens.iter().any(|token| to_address.ends_with(token)) {
             return Vec::new();
         }
         scanner.find(&input).collect()

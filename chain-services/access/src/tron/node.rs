@@ -65,7 +65,8 @@ pub(super) struct Node(Endpoints);
 /// Calls one endpoint.
 pub(super) async fn post<T: DeserializeOwned>(
     endpoint: &Endpoint,
-    (api, method): (&str, &str),
+    api: &str,
+    method: &str,
     body: Value,
 ) -> Result<T, RpcError> {
     endpoint.post(&format!("{api}/{method}"), &body).await
@@ -81,12 +82,16 @@ pub(super) async fn block(
         Some(number) => json!({"id_or_num": number.to_string(), "detail": false}),
         None => json!({"detail": false}),
     };
-    let found: Value = post(endpoint, (api, "getblock"), body).await?;
+    let found: Value = post(endpoint, api, "getblock", body).await?;
     let field = |name| found.pointer("/block_header/raw_data")?.get(name)?.as_u64();
     let id = found.get("blockID").and_then(|id| hex::decode(id.as_str()?).ok()?.try_into().ok());
-    let missing = || RpcError::Invalid(format!("{}: a block is missing", endpoint.name()));
+    let missing = || endpoint.invalid("a block is missing");
     // Only the genesis block omits these fields, which are zero there.
-    let required = |name| field(name).or_else(|| number.filter(|it| *it == 0)).ok_or_else(missing);
+    let required = |name| match field(name) {
+        Some(value) => Ok(value),
+        None if number == Some(0) => Ok(0),
+        None => Err(missing()),
+    };
     Ok(Block {
         id: id.ok_or_else(missing)?,
         number: required("number")?,
@@ -110,20 +115,23 @@ pub(super) async fn broadcast(endpoint: Endpoint, signed: Vec<u8>) -> Result<(),
         message: String,
     }
     let body = json!({"transaction": hex::encode(signed)});
-    let answer: Answer = post(&endpoint, (LATEST, "broadcasthex"), body).await?;
-    let rejection = || endpoint.rejection(0, &format!("{}: {}", answer.code, answer.message));
-    answer.result.then_some(()).ok_or_else(rejection)
+    let answer: Answer = post(&endpoint, LATEST, "broadcasthex", body).await?;
+    if !answer.result {
+        return Err(endpoint.rejection(0, &format!("{}: {}", answer.code, answer.message)));
+    }
+    Ok(())
 }
 
 /// Runs a call at one endpoint without changing state.
 pub(super) async fn simulate(
     endpoint: &Endpoint,
     api: &str,
-    (sender, contract): (TronAddress, TronAddress),
+    sender: TronAddress,
+    contract: TronAddress,
     data: &[u8],
 ) -> Result<Simulation, RpcError> {
     let body = json!({"owner_address": sender.to_hex(), "contract_address": contract.to_hex(), "data": hex::encode(data)});
-    simulation(endpoint, &post(endpoint, (api, "triggerconstantcontract"), body).await?)
+    simulation(endpoint, &post(endpoint, api, "triggerconstantcontract", body).await?)
 }
 
 /// Reads the answer to a simulation. Only the contract's own failure is a result.
@@ -131,12 +139,13 @@ fn simulation(endpoint: &Endpoint, found: &Value) -> Result<Simulation, RpcError
     let text = |path| found.pointer(path).and_then(Value::as_str).unwrap_or_default();
     let bytes = |path| hex::decode(text(path)).unwrap_or_default();
     // A reverted call also has `result: true`.
-    let has_run = found.pointer("/result/result").is_some_and(|it| *it == true);
+    let has_run = found.pointer("/result/result").is_some_and(|result| *result == true);
     let message = bytes("/result/message");
     if has_run && text("/transaction/ret/0/ret") != "FAILED" && message.is_empty() {
         let output = bytes("/constant_result/0");
         return Ok(Simulation::Succeeded { energy: number_in(found, "energy_used"), output });
     }
+
     let cause = format!("{} {}", text("/result/code"), String::from_utf8_lossy(&message));
     let error = endpoint.rejection(0, cause.trim());
     match error.class() {
@@ -158,16 +167,18 @@ impl Node {
     }
 
     pub(super) async fn height(&self) -> Result<u64, RpcError> {
-        self.0.ranked(|it| async move { Ok(block(&it, LATEST, None).await?.number) }).await
+        self.0
+            .ranked(|endpoint| async move { Ok(block(&endpoint, LATEST, None).await?.number) })
+            .await
     }
 
     /// Returns the highest solidified block that a quorum reaches. Its id and time are unverified.
     pub(super) async fn solid_head(&self) -> Result<Block, RpcError> {
-        self.0.ranked(|it| async move { block(&it, SOLID, None).await }).await
+        self.0.ranked(|endpoint| async move { block(&endpoint, SOLID, None).await }).await
     }
 
     pub(super) async fn solid_block(&self, number: u64) -> Result<Block, RpcError> {
-        self.0.agreed(|it| async move { block(&it, SOLID, Some(number)).await }).await
+        self.0.agreed(|endpoint| async move { block(&endpoint, SOLID, Some(number)).await }).await
     }
 
     /// Returns `None` for an address that has never received TRX.
@@ -175,21 +186,21 @@ impl Node {
         &self,
         address: TronAddress,
     ) -> Result<Option<AccountInfo>, RpcError> {
-        let read = |it: Endpoint| async move {
+        let read = |endpoint: Endpoint| async move {
             let body = json!({"address": address.to_hex()});
-            let found: Value = post(&it, (LATEST, "getaccount"), body).await?;
+            let found: Value = post(&endpoint, LATEST, "getaccount", body).await?;
             Ok(found.get("address").map(|_| AccountInfo {
                 sun: number_in(&found, "balance"),
-                is_contract: found.get("type").is_some_and(|it| it == "Contract"),
+                is_contract: found.get("type").is_some_and(|kind| kind == "Contract"),
             }))
         };
         self.0.ranked(read).await
     }
 
     pub(super) async fn resources(&self, address: TronAddress) -> Result<Resources, RpcError> {
-        let read = |it: Endpoint| async move {
+        let read = |endpoint: Endpoint| async move {
             let body = json!({"address": address.to_hex()});
-            let found: Value = post(&it, (LATEST, "getaccountresource"), body).await?;
+            let found: Value = post(&endpoint, LATEST, "getaccountresource", body).await?;
             let left =
                 |limit, used| number_in(&found, limit).saturating_sub(number_in(&found, used));
             Ok(Resources {
@@ -201,13 +212,14 @@ impl Node {
     }
 
     pub(super) async fn prices(&self) -> Result<Prices, RpcError> {
-        let read = |it: Endpoint| async move {
-            let found: Value = post(&it, (LATEST, "getchainparameters"), json!({})).await?;
+        let read = |endpoint: Endpoint| async move {
+            let found: Value = post(&endpoint, LATEST, "getchainparameters", json!({})).await?;
             let price = |name: &str| {
                 let mut all =
                     found.get("chainParameter").and_then(Value::as_array).into_iter().flatten();
-                let parameter = all.find(|it| it.get("key").is_some_and(|key| key == name));
-                parameter.map_or(0, |it| number_in(it, "value"))
+                let parameter =
+                    all.find(|parameter| parameter.get("key").is_some_and(|key| key == name));
+                parameter.map_or(0, |parameter| number_in(parameter, "value"))
             };
             let new_account = price("getCreateNewAccountFeeInSystemContract");
             let prices = Prices {
@@ -216,18 +228,25 @@ impl Node {
                 memo: price("getMemoFee"),
                 new_account: new_account.saturating_add(price("getCreateAccountFee")),
             };
-            let missing = || RpcError::Invalid(format!("{}: no energy price", it.name()));
-            (prices.energy > 0).then_some(prices).ok_or_else(missing)
+            if prices.energy == 0 {
+                return Err(endpoint.invalid("no energy price"));
+            }
+            Ok(prices)
         };
         self.0.agreed(read).await
     }
 
     pub(super) async fn simulate(
         &self,
-        parties: (TronAddress, TronAddress),
+        sender: TronAddress,
+        contract: TronAddress,
         data: &[u8],
     ) -> Result<Simulation, RpcError> {
-        self.0.ranked(|it| async move { simulate(&it, LATEST, parties, data).await }).await
+        self.0
+            .ranked(
+                |endpoint| async move { simulate(&endpoint, LATEST, sender, contract, data).await },
+            )
+            .await
     }
 
     /// Returns zero if the contract is not a token.
@@ -236,7 +255,7 @@ impl Node {
         token: TronAddress,
         owner: TronAddress,
     ) -> Result<Amount, RpcError> {
-        Ok(match self.simulate((owner, token), &balance_call(owner)).await? {
+        Ok(match self.simulate(owner, token, &balance_call(owner)).await? {
             Simulation::Succeeded { output, .. } => {
                 output.first_chunk().copied().map_or(Amount::ZERO, Amount::from_be_bytes)
             }

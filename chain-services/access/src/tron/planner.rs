@@ -29,6 +29,23 @@ const OVERHEAD_BYTES: u64 = 3 + (2 + 65) + 64;
 /// The number of token transfers without gas after which a step simulates no further ones.
 const MAX_UNFUNDED: usize = 3;
 
+/// The most that a transaction costs.
+struct Cost {
+    /// The TRX that it burns, in sun.
+    fee: u64,
+    /// The resources that the sender has after it.
+    left: Resources,
+}
+
+/// The pending jobs of a step.
+#[derive(Default)]
+struct PendingJobs<'a> {
+    /// Those that need their transaction.
+    new: Vec<&'a Job>,
+    /// Those whose transaction has not expired.
+    in_flight: Vec<(&'a Job, RoundTransaction<'a>)>,
+}
+
 /// The funds that earlier transactions leave for the next one.
 struct Budget {
     sun: u64,
@@ -45,8 +62,7 @@ struct Budget {
 }
 
 impl Budget {
-    /// Returns the most TRX that a transaction burns, and the resources that it leaves.
-    fn cost(&self, job: &Job, raw: &[u8], fee_limit: u64) -> (u64, Resources) {
+    fn cost(&self, job: &Job, raw: &[u8], fee_limit: u64) -> Cost {
         let Self { prices, resources, .. } = self;
         let size = u64::try_from(raw.len()).unwrap_or(u64::MAX).saturating_add(OVERHEAD_BYTES);
         let bandwidth = resources.bandwidth.checked_sub(size);
@@ -60,10 +76,10 @@ impl Budget {
             energy: resources.energy.saturating_sub(energy),
             bandwidth: bandwidth.unwrap_or(resources.bandwidth),
         };
-        (burned.into_iter().fold(0, u64::saturating_add), left)
+        Cost { fee: burned.into_iter().fold(0, u64::saturating_add), left }
     }
 
-    fn reserve(&mut self, job: &Job, (fee, left): (u64, Resources)) {
+    fn reserve(&mut self, job: &Job, Cost { fee, left }: Cost) {
         self.resources = left;
         self.sun = self.sun.saturating_sub(fee).saturating_sub(sun_of(job));
         let reserved = self.reserved_tokens.entry(job.payment.asset).or_insert(Amount::ZERO);
@@ -84,58 +100,48 @@ fn would_revert(cause: &str) -> Obstacle {
     Obstacle::new(Problem::WouldRevert, format!("{cause}; cancel the transfer"))
 }
 
+/// Blocks the jobs whose transaction is in an old block without a usable receipt.
+fn report_unexplained(work: &Workload, plan: &mut Plan) {
+    for job in work.jobs.iter().filter(|job| job.progress == Progress::Used) {
+        let sent = job
+            .attempts
+            .iter()
+            .find(|attempt| job.has_lost_signature || attempt.signed().is_some());
+        // A failed transaction is also `Used` until its block has solidified.
+        if let Some(sent) = sent
+            && work.now_ms.saturating_sub(sent.created_ms) > MAX_BLOCK_AGE_MS
+        {
+            let detail = "the transaction is in a block, and its receipt proves neither a payment nor a failure; look it up, and do not pay again";
+            Obstacle::new(Problem::ConflictKeyUsed, detail).report(job, plan);
+        }
+    }
+}
+
 impl TronDriver {
     pub(super) async fn plan_attempts(&mut self, work: &Workload) -> Result<Plan, RpcError> {
-        let mut plan = Plan::default();
-        for job in work.jobs.iter().filter(|job| job.progress == Progress::Used) {
-            // A failed transaction is also `Used` until its block has solidified.
-            let signed =
-                job.attempts.iter().find(|it| job.has_lost_signature || it.signed().is_some());
-            if signed.is_some_and(|it| work.now_ms.saturating_sub(it.created_ms) > MAX_BLOCK_AGE_MS)
-            {
-                let detail = "the transaction is in a block, and its receipt proves neither a payment nor a failure; look it up, and do not pay again";
-                Obstacle::new(Problem::ConflictKeyUsed, detail).report(job, &mut plan);
-            }
-        }
-
-        let (mut new, mut in_flight) = (Vec::new(), Vec::new());
         // Only a plan gets all open jobs; an inspection may get the mined ones alone.
         self.reads
             .expiry_failures
-            .retain(|round, _| work.jobs.iter().any(|it| (it.id, it.round) == *round));
-        let is_alive = |until_ms: u64| until_ms >= work.now_ms.saturating_add(MIN_LIFETIME_MS);
-        for job in work.jobs.iter().filter(|job| job.progress == Progress::Pending) {
-            if let Some(failure) = self.reads.expiry_failures.get(&(job.id, job.round)) {
-                Obstacle::from(failure.error.clone()).report(job, &mut plan);
-            }
-            match RoundTransaction::of(job) {
-                Some(transaction) if transaction.expiration_ms > work.now_ms => {
-                    let is_signed = job.attempts.iter().any(|it| it.signed().is_some());
-                    if !is_signed && job.may_attempt && is_alive(transaction.expiration_ms) {
-                        plan.drafts.push(draft(job, transaction.bytes.to_vec()));
-                    }
-                    in_flight.push((job, transaction));
-                }
-                None if job.may_attempt && is_alive(job.expires_ms) => new.push(job),
-                _ => {}
-            }
-        }
+            .retain(|round, _| work.jobs.iter().any(|job| job.round_key() == *round));
 
-        let mut capacity = self.account.settings.max_in_flight.saturating_sub(in_flight.len());
+        let mut plan = Plan::default();
+        report_unexplained(work, &mut plan);
+        let PendingJobs { new, in_flight } = self.pending_jobs(work, &mut plan);
+
+        let capacity = self.account.settings.max_in_flight.saturating_sub(in_flight.len());
         let queued = Obstacle::new(
             Problem::Queued,
             "the sender has max_in_flight unmined transactions; wait",
         );
         if new.is_empty() || capacity == 0 {
-            new.iter().for_each(|job| queued.report(job, &mut plan));
+            queued.report_all(new, &mut plan);
             return Ok(plan);
         }
 
         let (solid, prices) = self.terms().await?;
         if work.now_ms.saturating_sub(solid.timestamp_ms) > MAX_BLOCK_AGE_MS {
             let detail = "the latest solidified block is more than 10 minutes old; check that the endpoints are synchronised";
-            let obstacle = Obstacle::new(Problem::ChainStalled, detail);
-            new.iter().for_each(|job| obstacle.report(job, &mut plan));
+            Obstacle::new(Problem::ChainStalled, detail).report_all(new, &mut plan);
             return Ok(plan);
         }
 
@@ -152,11 +158,13 @@ impl TronDriver {
             budget.reserve(job, budget.cost(job, transaction.bytes, transaction.fee_limit));
         }
 
+        let draft_limit = plan.drafts.len().saturating_add(capacity);
         for job in new {
-            let Some(rest) = capacity.checked_sub(1) else {
+            if plan.drafts.len() >= draft_limit {
                 queued.report(job, &mut plan);
                 continue;
-            };
+            }
+
             self.last_timestamp_ms = work.now_ms.max(self.last_timestamp_ms.saturating_add(1));
             let envelope = Envelope {
                 reference_block: solid.id,
@@ -165,17 +173,44 @@ impl TronDriver {
                 fee_limit: 0,
             };
             match self.build(job, envelope, &mut budget).await {
-                Ok(transaction) => {
-                    plan.drafts.push(draft(job, transaction));
-                    capacity = rest;
-                }
+                Ok(transaction) => plan.drafts.push(draft(job, transaction)),
                 Err(obstacle) => obstacle.report_for_token_top_up(job, &mut plan),
             }
         }
 
-        plan.top_up = (budget.shortfall > 0).then(|| Amount::from_u64(budget.shortfall));
+        if budget.shortfall > 0 {
+            plan.top_up = Some(Amount::from_u64(budget.shortfall));
+        }
         Ok(plan)
     }
+
+    /// Sorts the pending jobs, and drafts again each transaction that lacks its signature.
+    fn pending_jobs<'a>(&self, work: &'a Workload, plan: &mut Plan) -> PendingJobs<'a> {
+        let is_alive = |until_ms: u64| until_ms >= work.now_ms.saturating_add(MIN_LIFETIME_MS);
+        let mut pending = PendingJobs::default();
+        for job in work.jobs.iter().filter(|job| job.progress == Progress::Pending) {
+            if let Some(failure) = self.reads.expiry_failures.get(&job.round_key()) {
+                Obstacle::from(failure.error.clone()).report(job, plan);
+            }
+
+            match RoundTransaction::of(job) {
+                Some(transaction) if transaction.expiration_ms > work.now_ms => {
+                    if !job.has_signed_attempt()
+                        && job.may_attempt
+                        && is_alive(transaction.expiration_ms)
+                    {
+                        plan.drafts.push(draft(job, transaction.bytes.to_vec()));
+                    }
+                    pending.in_flight.push((job, transaction));
+                }
+                None if job.may_attempt && is_alive(job.expires_ms) => pending.new.push(job),
+                _ => {}
+            }
+        }
+        pending
+    }
+
+    /// Builds a job's transaction, and reserves its funds.
 
     async fn build(
         &self,
@@ -187,7 +222,7 @@ impl TronDriver {
         let recipient = recipient.ok_or_else(|| would_revert("the recipient is not on Tron"))?;
         let token = TronAddress::of_token(job.payment.asset);
         let (energy, activation) = match token {
-            Some(token) => (self.estimate_energy(job, (token, recipient), budget).await?, 0),
+            Some(token) => (self.estimate_energy(job, token, recipient, budget).await?, 0),
             // A long queue of unfunded transfers must not cost a call each.
             None if sun_of(job) > budget.sun => (0, 0),
             None => (0, self.activation_fee(recipient, budget.prices).await?),
@@ -197,9 +232,10 @@ impl TronDriver {
             self.fee_limit(job, envelope, energy.saturating_mul(budget.prices.energy))?;
         let transaction = self.encode(job, Envelope { fee_limit, ..envelope })?;
 
-        let (fee, left) = budget.cost(job, &transaction, fee_limit);
+        let Cost { fee, left } = budget.cost(job, &transaction, fee_limit);
         let fee = fee.saturating_add(activation);
-        let (balance, needed) = (budget.sun, sun_of(job).saturating_add(fee));
+        let balance = budget.sun;
+        let needed = sun_of(job).saturating_add(fee);
         if needed > balance {
             if token.is_some() {
                 budget.unfunded = budget.unfunded.saturating_add(1);
@@ -212,7 +248,7 @@ impl TronDriver {
             return Err(Obstacle::new(problem, detail));
         }
 
-        budget.reserve(job, (fee, left));
+        budget.reserve(job, Cost { fee, left });
         Ok(transaction)
     }
 
@@ -231,7 +267,7 @@ impl TronDriver {
         let wanted = estimate.saturating_add(margin).min(cap).min(i64::MAX.unsigned_abs());
         let trial = self.encode(job, Envelope { fee_limit: wanted, ..envelope })?;
         let decoded =
-            self.account.wallet.decode(&trial).map_err(|it| would_revert(&it.to_string()))?;
+            self.account.wallet.decode(&trial).map_err(|error| would_revert(&error.to_string()))?;
         // Nodes count this much for bandwidth, a memo and a new account.
         let allowance = saturating_u64(decoded.fee_max).saturating_sub(wanted);
         let needed = estimate.saturating_add(allowance);
@@ -266,7 +302,8 @@ impl TronDriver {
     async fn estimate_energy(
         &self,
         job: &Job,
-        (token, recipient): (TronAddress, TronAddress),
+        token: TronAddress,
+        recipient: TronAddress,
         budget: &mut Budget,
     ) -> Result<u64, Obstacle> {
         let amount = job.payment.amount;
@@ -274,7 +311,7 @@ impl TronDriver {
             budget.reserved_tokens.get(&job.payment.asset).copied().unwrap_or(Amount::ZERO);
         let balance = match budget.tokens.entry(token) {
             Entry::Occupied(known) => *known.get(),
-            Entry::Vacant(it) => *it.insert(self.node.token_balance(token, self.sender).await?),
+            Entry::Vacant(new) => *new.insert(self.node.token_balance(token, self.sender).await?),
         };
         let balance = balance.saturating_sub(reserved);
         if balance < amount {
@@ -290,7 +327,7 @@ impl TronDriver {
             return Err(Obstacle::new(Problem::NoGas, detail));
         }
 
-        match self.node.simulate((self.sender, token), &transfer_call(recipient, amount)).await? {
+        match self.node.simulate(self.sender, token, &transfer_call(recipient, amount)).await? {
             Simulation::Succeeded { energy: 0, .. } => {
                 Err(RpcError::Invalid("the simulation reports no energy".to_owned()).into())
             }

@@ -7,12 +7,13 @@ use std::{
 };
 
 use futures_util::{StreamExt as _, stream};
+use quorate_io::backoff::Backoff;
 use tokio::time::Instant;
 
 use super::{TronDriver, node::Block, progress, transaction::RoundTransaction};
 use crate::{
     agreement::agreed_progress,
-    driver::{AttemptRecord, AttemptState, Digest, Job, Progress},
+    driver::{AttemptState, Digest, Job, Progress, RoundKey},
     rpc::{Endpoint, RpcError},
     time::now_ms,
 };
@@ -20,10 +21,9 @@ use crate::{
 const CONCURRENT_READS: usize = 4;
 /// The time after which an attempt is looked up although its signature has not arrived.
 const SIGNING_MS: u64 = 30_000;
-/// The first and the longest pause after a failed check of an expiry. A check costs each working
-/// endpoint 70 calls, even if too few work for a quorum.
-const FIRST_EXPIRY_PAUSE: Duration = Duration::from_secs(15);
-const MAX_EXPIRY_PAUSE: Duration = Duration::from_secs(600);
+/// The pauses after failed checks of an expiry. A check costs each working endpoint 70 calls, even
+/// if too few work for a quorum.
+const EXPIRY_PAUSES: Backoff = Backoff::new(Duration::from_secs(15), Duration::from_secs(600));
 
 /// The last failed read of an expired transaction.
 pub(super) struct ExpiryFailure {
@@ -34,39 +34,40 @@ pub(super) struct ExpiryFailure {
 
 impl ExpiryFailure {
     fn new(error: RpcError, previous: Option<Self>) -> Self {
-        let pause = previous.map_or(FIRST_EXPIRY_PAUSE, |it| it.pause.saturating_mul(2));
-        Self { error, at: Instant::now(), pause: pause.min(MAX_EXPIRY_PAUSE) }
+        let pause = EXPIRY_PAUSES.after(previous.map_or(Duration::ZERO, |failure| failure.pause));
+        Self { error, at: Instant::now(), pause }
     }
 }
 
 /// The transactions that were read since the last new block.
 #[derive(Default)]
 pub(super) struct ReceiptReads {
-    /// The latest and the solidified height.
-    heights: (u64, u64),
+    latest_height: u64,
+    solid_height: u64,
     ids: HashSet<Digest>,
-    /// The failures by transfer id and round. They outlast new blocks.
-    pub(super) expiry_failures: HashMap<(Digest, u8), ExpiryFailure>,
+    /// These outlast new blocks.
+    pub(super) expiry_failures: HashMap<RoundKey, ExpiryFailure>,
 }
 
 impl ReceiptReads {
     /// Returns the job's transaction if its receipt should be read.
     fn due<'a>(&self, job: &'a Job) -> Option<RoundTransaction<'a>> {
-        if self
-            .expiry_failures
-            .get(&(job.id, job.round))
-            .is_some_and(|it| it.at.elapsed() < it.pause)
+        if let Some(failure) = self.expiry_failures.get(&job.round_key())
+            && failure.at.elapsed() < failure.pause
         {
             return None;
         }
-        let is_new = |it: &AttemptRecord| {
-            it.state == AttemptState::Signing && it.age_ms(now_ms()) < SIGNING_MS
-        };
+
         let is_waiting = match &job.progress {
-            Progress::Included(inclusion) => inclusion.block > self.heights.1,
-            _ => job.attempts.iter().all(|it| is_new(it)),
+            Progress::Included(inclusion) => inclusion.block > self.solid_height,
+            _ => job.attempts.iter().all(|attempt| {
+                attempt.state == AttemptState::Signing && attempt.age_ms(now_ms()) < SIGNING_MS
+            }),
         };
-        RoundTransaction::of(job).filter(|it| !is_waiting && !self.ids.contains(&it.id))
+        if is_waiting {
+            return None;
+        }
+        RoundTransaction::of(job).filter(|transaction| !self.ids.contains(&transaction.id))
     }
 }
 
@@ -79,23 +80,26 @@ impl TronDriver {
         }
 
         let solid = self.solid_head().await?;
-        let heights = (self.account.tracker.height().await?, solid.number);
-        if self.reads.heights != heights {
-            self.reads.heights = heights;
+        let latest_height = self.account.tracker.height().await?;
+        if self.reads.latest_height != latest_height || self.reads.solid_height != solid.number {
+            self.reads.latest_height = latest_height;
+            self.reads.solid_height = solid.number;
             self.reads.ids.clear();
         }
 
         let mut all = Vec::from_iter(jobs.iter().map(|job| job.progress.clone()));
-        let (mut targets, mut reads) = (Vec::new(), Vec::new());
+        let mut targets = Vec::new();
+        let mut reads = Vec::new();
         for (job, progress) in jobs.iter().zip(&mut all) {
             if let Some(transaction) = self.reads.due(job) {
-                targets.push(((job.id, job.round), transaction, progress));
-                reads.push(self.read_progress(solid, (job, transaction)));
+                targets.push((job.round_key(), transaction, progress));
+                reads.push(self.read_progress(solid, job, transaction));
             }
         }
         let results: Vec<_> = stream::iter(reads).buffered(CONCURRENT_READS).collect().await;
 
-        let (has_answer, mut failure) = (results.iter().any(Result::is_ok), None);
+        let has_answer = results.iter().any(Result::is_ok);
+        let mut failure = None;
         for ((round, transaction, progress), result) in targets.into_iter().zip(results) {
             let previous = self.reads.expiry_failures.remove(&round);
             match result {
@@ -113,18 +117,22 @@ impl TronDriver {
             }
         }
 
-        failure.filter(|_| !has_answer).map_or(Ok(all), Err)
+        match failure {
+            Some(error) if !has_answer => Err(error),
+            _ => Ok(all),
+        }
     }
 
     /// Returns the progress that a quorum supports.
     pub(super) async fn read_progress(
         &self,
         solid: Block,
-        round: (&Job, RoundTransaction<'_>),
+        job: &Job,
+        transaction: RoundTransaction<'_>,
     ) -> Result<Progress, RpcError> {
         let sender = self.sender;
-        let view = |it: Endpoint| async move {
-            Ok(vec![progress::view(&it, solid, sender, round).await?])
+        let view = |endpoint: Endpoint| async move {
+            Ok(vec![progress::view(&endpoint, solid, sender, job, transaction).await?])
         };
         let mut agreed = agreed_progress(&self.account.endpoints, 1, view).await?;
         Ok(agreed.pop().unwrap_or(Progress::Pending))

@@ -23,12 +23,24 @@ const BLOCK_INTERVAL_MS: u64 = 3_000;
 /// A false expiry passes this many probes with a probability below 2^-37.
 const RANDOM_PROBES: usize = 64;
 
-/// `shared_solid` only saves calls: every result rests on this endpoint's own answers.
+/// A call that a node fails if it wrongly lacks a receipt.
+#[derive(Clone, Copy)]
+enum Probe {
+    HasOldBlocks,
+    LacksTransaction,
+    IsPastExpiration,
+}
+
+const PROBES: [Probe; 3] = [Probe::HasOldBlocks, Probe::LacksTransaction, Probe::IsPastExpiration];
+
+/// Reads the progress from one endpoint. `shared_solid` only saves calls: every result rests on
+/// this endpoint's own answers.
 pub(super) async fn view(
     endpoint: &Endpoint,
     shared_solid: Block,
     sender: TronAddress,
-    (job, transaction): (&Job, RoundTransaction<'_>),
+    job: &Job,
+    transaction: RoundTransaction<'_>,
 ) -> Result<Progress, RpcError> {
     let id = hex::encode(transaction.id);
     let deadline_ms = transaction.expiration_ms.saturating_add(EXPIRY_MARGIN_MS);
@@ -37,7 +49,8 @@ pub(super) async fn view(
 
     let latest = receipt(endpoint, LATEST, &id).await?;
     let is_expired = solid.timestamp_ms > deadline_ms;
-    let may_be_solid = latest.as_ref().map_or(is_expired, |it| it.block_number <= solid.number);
+    let may_be_solid =
+        latest.as_ref().map_or(is_expired, |receipt| receipt.block_number <= solid.number);
     if may_be_solid && let Some(receipt) = receipt(endpoint, SOLID, &id).await? {
         return Ok(match receipt.problem(sender, job) {
             None => Progress::Final(receipt.inclusion()),
@@ -68,16 +81,15 @@ pub(super) async fn receipt(
     id: &str,
 ) -> Result<Option<Receipt>, RpcError> {
     let found: Map<String, Value> =
-        post(endpoint, (api, "gettransactioninfobyid"), json!({"value": id})).await?;
+        post(endpoint, api, "gettransactioninfobyid", json!({"value": id})).await?;
     // Only an empty object means an unknown transaction. Proxies send errors in other forms.
     if found.is_empty() {
         return Ok(None);
     }
-    let receipt = serde_json::from_value::<Receipt>(found.into())
-        .ok()
-        .filter(|it| it.id == id && it.block_number > 0);
-    let malformed = || RpcError::Invalid(format!("{}: malformed receipt", endpoint.name()));
-    receipt.map(Some).ok_or_else(malformed)
+    match serde_json::from_value::<Receipt>(found.into()) {
+        Ok(receipt) if receipt.id == id && receipt.block_number > 0 => Ok(Some(receipt)),
+        _ => Err(endpoint.invalid("malformed receipt")),
+    }
 }
 
 /// Checks that a missing receipt means a missing transaction.
@@ -93,25 +105,34 @@ async fn check_history(
 ) -> Result<(), RpcError> {
     let earliest_ms = transaction.expiration_ms.saturating_sub(MAX_LIFETIME_MS);
     let blocks = solid.timestamp_ms.saturating_sub(earliest_ms).div_ceil(BLOCK_INTERVAL_MS);
-    let (earliest, name) = (solid.number.saturating_sub(blocks).max(1), endpoint.name());
-    let incomplete = || {
-        RpcError::Invalid(format!("{name}: old blocks or receipts are missing; use a full node"))
-    };
+    let earliest = solid.number.saturating_sub(blocks).max(1);
+    let incomplete = || endpoint.invalid("old blocks or receipts are missing; use a full node");
 
     let mut random = [0; RANDOM_PROBES];
     getrandom::fill(&mut random).map_err(|error| RpcError::Unavailable(error.to_string()))?;
-    for probe in (0..3).chain(random.map(|byte| byte % 3)) {
-        if probe == 0 {
-            match block(endpoint, SOLID, Some(earliest)).await {
+    let random_probes =
+        random.into_iter().filter_map(|byte| PROBES.get(usize::from(byte % 3)).copied());
+
+    for probe in PROBES.into_iter().chain(random_probes) {
+        match probe {
+            Probe::HasOldBlocks => match block(endpoint, SOLID, Some(earliest)).await {
+                Ok(_) => {}
                 Err(RpcError::Invalid(_)) => return Err(incomplete()),
-                other => other?,
-            };
-        } else if probe == 1 {
-            let body = json!({"value": hex::encode(transaction.id)});
-            let found: Map<_, _> = post(endpoint, (SOLID, "gettransactionbyid"), body).await?;
-            found.is_empty().then_some(()).ok_or_else(incomplete)?;
-        } else if block(endpoint, SOLID, None).await?.timestamp_ms <= transaction.expiration_ms {
-            return Err(RpcError::Unavailable(format!("{name}: the node is behind")));
+                Err(error) => return Err(error),
+            },
+            Probe::LacksTransaction => {
+                let body = json!({"value": hex::encode(transaction.id)});
+                let found: Map<_, _> = post(endpoint, SOLID, "gettransactionbyid", body).await?;
+                if !found.is_empty() {
+                    return Err(incomplete());
+                }
+            }
+            Probe::IsPastExpiration => {
+                if block(endpoint, SOLID, None).await?.timestamp_ms <= transaction.expiration_ms {
+                    let name = endpoint.name();
+                    return Err(RpcError::Unavailable(format!("{name}: the node is behind")));
+                }
+            }
         }
     }
     Ok(())

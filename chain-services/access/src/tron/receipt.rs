@@ -80,13 +80,39 @@ pub(super) struct TokenTransfer {
     pub(super) value: (Asset, Amount),
 }
 
+/// TRX that a contract has sent.
+pub(super) struct InnerPayment {
+    pub(super) from: Address,
+    pub(super) to: Address,
+    pub(super) amount: Amount,
+}
+
+impl InternalTransaction {
+    fn payment(&self) -> Option<InnerPayment> {
+        let sun =
+            self.values.iter().find(|value| value.token_id.is_empty() && value.call_value > 0)?;
+        let note = hex::decode(&self.note).ok()?;
+        let from = TronAddress::from_hex(&self.caller_address)?.to_address()?;
+        let to = TronAddress::from_hex(&self.recipient)?.to_address()?;
+
+        // A delegate call is recorded as a call of the contract to itself.
+        if self.rejected || !PAYING_NOTES.contains(&note.as_slice()) || from == to {
+            return None;
+        }
+        Some(InnerPayment { from, to, amount: sun.call_value.unsigned_abs().into() })
+    }
+}
+
 impl Log {
     fn is_well_formed(&self) -> bool {
         let is_hex = |text: &str, digits| {
-            text.len() == digits && text.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'))
+            text.len() == digits
+                && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
         };
-        let is_other_event =
-            self.topics.first().is_some_and(|it| *it != hex::encode(Transfer::SIGNATURE_HASH));
+        let is_other_event = self
+            .topics
+            .first()
+            .is_some_and(|topic| *topic != hex::encode(Transfer::SIGNATURE_HASH));
         is_hex(&self.address, 40)
             && self.topics.iter().all(|topic| is_hex(topic, 64))
             && (is_other_event || (self.topics.len() == 3 && is_hex(&self.data, 64)))
@@ -105,13 +131,18 @@ impl Receipt {
 
     /// Returns the transfers of these tokens, or `None` if an event is malformed.
     pub(super) fn token_transfers(&self, tokens: &BTreeSet<Asset>) -> Option<Vec<TokenTransfer>> {
+        if self.has_failed() {
+            return Some(Vec::new());
+        }
+
         let mut all = Vec::new();
-        for log in self.log.iter().filter(|_| !self.has_failed()) {
+        for log in &self.log {
             let token = TronAddress(log.address.parse().ok()?).to_address()?;
-            let Some(&asset) = tokens.iter().find(|it| token_address(**it) == Some(token)) else {
+            let Some(&asset) = tokens.iter().find(|known| token_address(**known) == Some(token))
+            else {
                 continue;
             };
-            let topics = log.topics.iter().map(|it| it.parse().ok());
+            let topics = log.topics.iter().map(|topic| topic.parse().ok());
             let (from, to, amount) = match *topics.collect::<Option<Vec<B256>>>()? {
                 [Transfer::SIGNATURE_HASH, from, to] => {
                     (from, to, Amount::from_be_bytes(log.data.parse::<B256>().ok()?.0))
@@ -134,32 +165,30 @@ impl Receipt {
         !self.internal_transactions.is_empty()
     }
 
-    /// Returns the sender, recipient and amount of each payment of TRX by a contract.
-    pub(super) fn inner_payments(&self) -> impl Iterator<Item = (Address, Address, Amount)> {
-        let payment = |it: &InternalTransaction| {
-            let sun = it.values.iter().find(|it| it.token_id.is_empty() && it.call_value > 0)?;
-            let note = hex::decode(&it.note).ok()?;
-            let [from, to] = [&it.caller_address, &it.recipient]
-                .map(|text| TronAddress::from_hex(text)?.to_address());
-            // A delegate call is recorded as a call of the contract to itself.
-            let pays = !it.rejected && PAYING_NOTES.contains(&note.as_slice()) && from != to;
-            pays.then_some((from?, to?, sun.call_value.unsigned_abs().into()))
-        };
-        self.internal_transactions.iter().filter(|_| !self.has_failed()).filter_map(payment)
+    /// Returns the payments of TRX by contracts.
+    pub(super) fn inner_payments(&self) -> Vec<InnerPayment> {
+        if self.has_failed() {
+            return Vec::new();
+        }
+        self.internal_transactions.iter().filter_map(InternalTransaction::payment).collect()
     }
 
     /// Returns the watched addresses in its payments and events, except known tokens' transfers.
     pub(super) fn mentions(&self, tokens: &[String], scanner: &MentionScanner<'_>) -> Vec<Address> {
-        let parties = self.inner_payments().flat_map(|(from, to, _)| [from, to]);
-        let mut found = Vec::from_iter(parties.filter(|it| scanner.directory.has(*it)));
+        let parties =
+            self.inner_payments().into_iter().flat_map(|payment| [payment.from, payment.to]);
+        let mut found = Vec::from_iter(parties.filter(|party| scanner.directory.has(*party)));
         let is_transfer = |log: &Log| {
             tokens.contains(&log.address)
-                && log.topics.first().is_some_and(|it| it.parse() == Ok(Transfer::SIGNATURE_HASH))
+                && log
+                    .topics
+                    .first()
+                    .is_some_and(|topic| topic.parse() == Ok(Transfer::SIGNATURE_HASH))
         };
         for log in self.log.iter().filter(|log| !is_transfer(log)) {
             for part in log.topics.iter().chain([&log.data]) {
-                found
-                    .extend(scanner.find(&alloy_primitives::hex::decode(part).unwrap_or_default()));
+                let bytes = alloy_primitives::hex::decode(part).unwrap_or_default();
+                found.extend(scanner.find(&bytes));
             }
         }
         found
@@ -189,12 +218,17 @@ impl Receipt {
 
     /// Any positive amount counts, because a token may withhold a fee.
     fn has_event(&self, sender: TronAddress, job: &Job) -> bool {
-        let token = TronAddress::of_token(job.payment.asset);
-        token.zip(TronAddress::of(job.payment.recipient)).is_some_and(|(token, recipient)| {
-            let topics = [Transfer::SIGNATURE_HASH, sender.0.into_word(), recipient.0.into_word()];
-            let (token, topics) = (hex::encode(token.0), topics.map(hex::encode));
-            let mut logs = self.log.iter().filter(|it| it.address == token && it.topics == topics);
-            logs.any(|log| log.is_well_formed() && log.data.bytes().any(|digit| digit != b'0'))
+        let Some(token) = TronAddress::of_token(job.payment.asset) else { return false };
+        let Some(recipient) = TronAddress::of(job.payment.recipient) else { return false };
+        let token = hex::encode(token.0);
+        let topics = [Transfer::SIGNATURE_HASH, sender.0.into_word(), recipient.0.into_word()]
+            .map(hex::encode);
+
+        self.log.iter().any(|log| {
+            log.address == token
+                && log.topics == topics
+                && log.is_well_formed()
+                && log.data.bytes().any(|digit| digit != b'0')
         })
     }
 

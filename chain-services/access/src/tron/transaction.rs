@@ -14,8 +14,16 @@ use crate::driver::{Digest, Job};
 
 /// The first byte of every address.
 const PREFIX: u8 = 0x41;
-pub(super) const TRANSFER_CONTRACT: (i32, &str) = (1, "TransferContract");
-pub(super) const TRIGGER_SMART_CONTRACT: (i32, &str) = (31, "TriggerSmartContract");
+pub(super) const TRANSFER_CONTRACT: ContractType =
+    ContractType { number: 1, name: "TransferContract" };
+pub(super) const TRIGGER_SMART_CONTRACT: ContractType =
+    ContractType { number: 31, name: "TriggerSmartContract" };
+
+/// The type of a transaction.
+pub(super) struct ContractType {
+    number: i32,
+    pub(super) name: &'static str,
+}
 
 sol! {
     function transfer(address to, uint256 amount);
@@ -145,7 +153,7 @@ pub(super) fn encode(
     envelope: Envelope,
 ) -> Option<Vec<u8>> {
     let recipient = TronAddress::of(transfer.recipient)?;
-    let ((kind, name), destination, sun, data) = match transfer.asset {
+    let (contract_type, destination, sun, data) = match transfer.asset {
         Asset::Native => {
             (TRANSFER_CONTRACT, recipient, transfer.amount.to_u64()?.try_into().ok()?, Vec::new())
         }
@@ -157,7 +165,7 @@ pub(super) fn encode(
 
     let payment =
         Payment { owner: sender.to_bytes(), destination: destination.to_bytes(), sun, data };
-    let type_url = format!("type.googleapis.com/protocol.{name}");
+    let type_url = format!("type.googleapis.com/protocol.{}", contract_type.name);
     let parameter = Some(Any { type_url, value: payment.encode_to_vec() });
 
     let raw = RawTransaction {
@@ -165,7 +173,7 @@ pub(super) fn encode(
         ref_block_hash: envelope.reference_block.get(8..16)?.to_vec(),
         expiration: envelope.expiration_ms,
         memo: transfer.memo.clone(),
-        contract: Some(Contract { kind, parameter }),
+        contract: Some(Contract { kind: contract_type.number, parameter }),
         timestamp: envelope.timestamp_ms,
         fee_limit: envelope.fee_limit,
     };
@@ -176,7 +184,8 @@ impl<'a> RoundTransaction<'a> {
     /// Returns the attempt whose hash is the job's conflict key.
     pub(super) fn of(job: &'a Job) -> Option<Self> {
         let id = job.conflict_key?;
-        let bytes = &job.attempts.iter().find(|it| id_of(&it.transaction) == id)?.transaction;
+        let bytes =
+            &job.attempts.iter().find(|attempt| id_of(&attempt.transaction) == id)?.transaction;
         let raw = RawTransaction::decode(bytes.as_slice()).ok()?;
         Some(Self { bytes, id, expiration_ms: raw.expiration, fee_limit: raw.fee_limit })
     }

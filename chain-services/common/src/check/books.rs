@@ -27,12 +27,13 @@ pub(super) struct Rotation {
 impl Rotation {
     /// Counts the addresses that a new watcher derives. Their number grows with deposits.
     pub(super) fn of(watch: &WatchSettings, policy: &Document, settings: &ChainSettings) -> Self {
-        let wallets = policy.wallets().values().filter(|it| {
-            it.chain == settings.chain && !watch.ignored_wallets.contains(it.id.as_str())
+        let wallets = policy.wallets().values().filter(|wallet| {
+            wallet.chain == settings.chain && !watch.ignored_wallets.contains(wallet.id.as_str())
         });
         let addresses = wallets.map(|wallet| {
-            let range = children_of(policy, &wallet.id).map(|it| it.indices());
-            let size = range.map_or(0, |it| it.end().saturating_sub(*it.start()).saturating_add(1));
+            let range = children_of(policy, &wallet.id).map(|children| children.indices());
+            let size = range
+                .map_or(0, |range| range.end().saturating_sub(*range.start()).saturating_add(1));
             u64::from(size.min(watch.lookahead)).saturating_add(1)
         });
         Self {
@@ -66,7 +67,10 @@ pub(super) fn contract_deposits(
 ) -> Option<String> {
     let has_quorum = |name| {
         let has = |check: &&&Check| {
-            check.capabilities.iter().any(|it| it.name == name && it.supported == Some(true))
+            check
+                .capabilities
+                .iter()
+                .any(|capability| capability.name == name && capability.supported == Some(true))
         };
         endpoints.iter().filter(has).count() >= settings.rpc.quorum
     };

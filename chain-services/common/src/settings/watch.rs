@@ -66,7 +66,7 @@ impl BookSettings {
         let with_off = reader.flag(BOOKS, "rotation", false);
         let with_on = with_off.and_then(|_| reader.flag(BOOKS, "rotation", true));
         let interval = reader.duration(BOOKS, "scan_interval", DAY_MS / 2, 1_000, 30 * DAY_MS);
-        let token = |text: &str| Asset::parse(text).ok().filter(|it| *it != Asset::Native);
+        let token = |text: &str| Asset::parse(text).ok().filter(|asset| *asset != Asset::Native);
         let rebasing = list(reader, (BOOKS, "rebasing"), "tokens as in the policy", token);
         let key = |text: &str| hex::decode(text).ok()?.try_into().ok();
         let keys = list(reader, (BOOKS, "earlier_keys"), "public keys in hexadecimal", key);
@@ -87,10 +87,7 @@ impl WatchSettings {
             reader.complain("audit", "enabled", "a watcher needs its log; remove audit.enabled");
         }
 
-        let revoker = reader.has_table("revoke").then(|| {
-            let key = reader.text("revoke", "key", None).map(|key| base.join(key));
-            super::identifier(reader, "revoke", "initiator").zip(key)
-        });
+        let revoker = super::read_initiator(reader, "revoke", base);
 
         let freeze = reader.flag(TABLE, "freeze", false);
         let incidents = reader.text(TABLE, "incidents", Some(""));
@@ -108,7 +105,7 @@ impl WatchSettings {
 
         Some(Self {
             audit: audit?,
-            revoker: revoker.flatten(),
+            revoker,
             freeze: freeze?,
             incidents: match incidents?.as_str() {
                 "" => journal.with_file_name("incidents"),

@@ -35,9 +35,11 @@ fn coins(satoshi: u64) -> SignedAmount {
 /// output.
 fn hub(directory: &Directory, inputs: &[&WatchedCoin], outputs: &[Payment]) -> Option<Address> {
     let first = inputs.first()?.address;
-    let mut all = inputs.iter().map(|it| it.address).chain(outputs.iter().filter_map(|it| it.to));
-    let is_hub = |it: &Address| {
-        directory.wallet(*it) == directory.wallet(first) && !directory.is_deposit_address(*it)
+    let mut all =
+        inputs.iter().map(|coin| coin.address).chain(outputs.iter().filter_map(|output| output.to));
+    let is_hub = |address: &Address| {
+        directory.wallet(*address) == directory.wallet(first)
+            && !directory.is_deposit_address(*address)
     };
     Some(all.find(is_hub).unwrap_or(first))
 }
@@ -45,7 +47,8 @@ fn hub(directory: &Directory, inputs: &[&WatchedCoin], outputs: &[Payment]) -> O
 /// Records a transaction that spends watched coins. `is_sole_sender` says that it spends no others.
 pub(super) fn add_spend(
     log: &mut ChangeLog<'_>,
-    (inputs, is_sole_sender): (&[&WatchedCoin], bool),
+    inputs: &[&WatchedCoin],
+    is_sole_sender: bool,
     outputs: &[Payment],
 ) {
     let directory = log.directory;
@@ -74,14 +77,15 @@ pub(super) fn add_spend(
     }
 
     let mut rest: SignedAmount = contributions.into_values().sum();
-    let paid: SignedAmount = payments.iter().map(|it| coins(it.value)).sum();
+    let paid: SignedAmount = payments.iter().map(|payment| coins(payment.value)).sum();
     // A coin that only its witness has revealed has no known value.
     let knows_fee = is_sole_sender
-        && inputs.iter().all(|it| it.value > 0)
+        && inputs.iter().all(|coin| coin.value > 0)
         && !rest.saturating_sub(paid).is_negative();
 
-    let (itemized, others): (Vec<&Payment>, Vec<&Payment>) =
-        payments.into_iter().partition(|it| knows_fee || it.to.is_some_and(|to| directory.has(to)));
+    let (itemized, others): (Vec<&Payment>, Vec<&Payment>) = payments
+        .into_iter()
+        .partition(|payment| knows_fee || payment.to.is_some_and(|to| directory.has(to)));
     for &Payment { to, value, deposit } in itemized {
         add(hub, coins(value).negated(), Cause::Transfer, to, None);
         if let Some(to) = to {

@@ -30,15 +30,22 @@ impl AmountReader for BitcoinDriver {
         Box::pin(async move {
             let (_, block) = self.balance(asset).await?;
             let tip = self.chain.tip().await?;
-            let coins = self.coins.iter().filter(|it| *asset == Asset::Native && it.is_mature(tip));
-            let mut coins = Vec::from_iter(coins.copied());
+            let mut coins = Vec::new();
+            if *asset == Asset::Native {
+                coins.extend(self.coins.iter().filter(|coin| coin.is_mature(tip)).copied());
+            }
             coins.sort_by_key(|coin| Reverse(coin.value));
             coins.truncate(MAX_INPUTS);
+
             let is_main = self.keys.sender.script == self.keys.change.script;
             let inputs = if is_main { 1 } else { coins.len().max(1) };
             let fee = self.fee_for(inputs, self.fee_rates(tip).await?.market);
-            let [balance, fee] = [total(&coins), fee].map(Amount::from_u64);
-            Ok(Quote { balance, fee, reserve: Amount::ZERO, block })
+            Ok(Quote {
+                balance: total(&coins).into(),
+                fee: fee.into(),
+                reserve: Amount::ZERO,
+                block,
+            })
         })
     }
 

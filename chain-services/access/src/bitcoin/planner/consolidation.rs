@@ -19,6 +19,7 @@ use crate::{
     bitcoin::{
         BitcoinDriver,
         coins::Coin,
+        node::Spends,
         scan::ScannedCoins,
         selection::{MAX_INPUTS, Selection, Spending},
         transaction::{AttemptTransaction, WalletKey, conflict_key},
@@ -43,6 +44,13 @@ pub(super) struct DepositScan {
     coins: BTreeMap<ScriptBuf, Vec<Coin>>,
 }
 
+/// A deposit address whose coins a consolidation may spend.
+struct Source {
+    key: WalletKey,
+    /// The height through which the watcher has screened its deposits.
+    screened_height: u64,
+}
+
 impl BitcoinDriver {
     pub(super) fn is_consolidation(&self, job: &Job) -> bool {
         self.account.consolidation_threshold(job).is_some()
@@ -55,20 +63,25 @@ impl BitcoinDriver {
         batches: &[Batch<'_>],
         step: &mut Step<'_>,
     ) -> Result<(), Obstacle> {
-        let sources = step.work.deposit_sources.as_ref().filter(|it| it.transfer == job.id);
+        let sources =
+            step.work.deposit_sources.as_ref().filter(|sources| sources.transfer == job.id);
         let detail = "the relayer has yet to read the deposit addresses from the books; wait";
         let sources = sources.ok_or_else(|| Obstacle::new(Problem::Queued, detail))?;
 
-        let keys =
-            sources.addresses.iter().filter_map(|(it, block)| Some((WalletKey::of(it)?, *block)));
-        let keys = Vec::from_iter(keys);
+        let mut keys = Vec::new();
+        for (wallet, screened_height) in &sources.addresses {
+            if let Some(key) = WalletKey::of(wallet) {
+                keys.push(Source { key, screened_height: *screened_height });
+            }
+        }
         if !keys.is_empty() && !self.scan_deposits(sources, &keys).await? {
             step.plan.next_plan_at = Some(step.work.monotonic_now);
             let detail = "an endpoint is scanning for the deposit coins, which takes minutes; wait";
             return Err(Obstacle::new(Problem::Queued, detail));
         }
 
-        let (payments, fee_cap) = (payments(&[job])?, step.fee_cap(&[job]));
+        let payments = payments(&[job])?;
+        let fee_cap = step.fee_cap(&[job]);
         let candidates = self.deposit_coins(&keys, batches, step);
         let (coins, inputs) = self.checked_inputs(candidates, fee_cap, step).await?;
         if coins.is_empty() {
@@ -86,13 +99,13 @@ impl BitcoinDriver {
     async fn scan_deposits(
         &mut self,
         sources: &Arc<DepositSources>,
-        keys: &[(WalletKey, u64)],
+        keys: &[Source],
     ) -> Result<bool, RpcError> {
         let known = &mut self.planner.deposit_scan;
-        known.take_if(|it| it.running.is_none() && !Arc::ptr_eq(&it.sources, sources));
+        known.take_if(|scan| scan.running.is_none() && !Arc::ptr_eq(&scan.sources, sources));
         let scan = known.get_or_insert_with(|| {
             let node = self.chain.node.clone();
-            let scripts = Vec::from_iter(keys.iter().map(|(key, _)| key.script.clone()));
+            let scripts = Vec::from_iter(keys.iter().map(|source| source.key.script.clone()));
             let running = tokio::spawn(async move {
                 node.scan(&Vec::from_iter(scripts.iter().map(ScriptBuf::as_script))).await
             });
@@ -108,7 +121,10 @@ impl BitcoinDriver {
 
         let interrupted = |_| Err(RpcError::Unavailable("the scan was interrupted".to_owned()));
         match result.unwrap_or_else(interrupted) {
-            Ok((_, coins)) => (scan.running, scan.coins) = (None, coins),
+            Ok((_, coins)) => {
+                scan.running = None;
+                scan.coins = coins;
+            }
             Err(error) => {
                 *known = None;
                 return Err(error);
@@ -120,29 +136,31 @@ impl BitcoinDriver {
     /// Returns the scanned coins that may be added, largest first.
     fn deposit_coins<'k>(
         &self,
-        keys: &'k [(WalletKey, u64)],
+        keys: &'k [Source],
         batches: &[Batch<'_>],
         step: &Step<'_>,
     ) -> Vec<(Coin, &'k WalletKey)> {
+        let Some(scan) = &self.planner.deposit_scan else { return Vec::new() };
         let attempts = batches.iter().flat_map(|batch| &batch.attempts);
-        let reserved: BTreeSet<&OutPoint> = attempts.flat_map(|(_, it)| &it.inputs).collect();
-        let [one, two] = [1, 2].map(|inputs| self.fee_for(inputs, step.rates.market));
-        let least_value = two.saturating_sub(one).saturating_mul(2);
-        let mut all = BTreeMap::new();
-        for (key, booked_height) in keys {
-            let found = self.planner.deposit_scan.as_ref().and_then(|it| it.coins.get(&key.script));
-            // The watcher has not yet screened the sender of a later coin.
-            let usable = found.into_iter().flatten().filter(|coin| {
-                coin.height <= *booked_height
-                    && coin.value > least_value
-                    && coin.is_mature(step.tip)
-                    && step.tip.confirmations_of(coin.height) >= self.coin_depth()
+        let reserved: BTreeSet<&OutPoint> =
+            attempts.flat_map(|attempt| &attempt.transaction.inputs).collect();
+        let rate = step.rates.market;
+        let input_fee = self.fee_for(2, rate).saturating_sub(self.fee_for(1, rate));
+
+        let mut by_value = BTreeMap::new();
+        for Source { key, screened_height } in keys {
+            for coin in scan.coins.get(&key.script).into_iter().flatten() {
+                // The watcher has not yet screened the sender of a later coin.
+                if coin.height <= *screened_height
+                    && coin.value > input_fee.saturating_mul(2)
+                    && self.is_usable(coin, step.tip)
                     && !reserved.contains(&coin.outpoint)
-                    && !self.planner.avoided.contains_key(&coin.outpoint)
-            });
-            all.extend(usable.map(|coin| ((Reverse(coin.value), coin.outpoint), (*coin, key))));
+                {
+                    by_value.insert((Reverse(coin.value), coin.outpoint), (*coin, key));
+                }
+            }
         }
-        all.into_values().take(MAX_CHECKED).collect()
+        by_value.into_values().take(MAX_CHECKED).collect()
     }
 
     /// Checks coins with a quorum, and returns as many as fit. The first attempt takes only half of
@@ -153,7 +171,9 @@ impl BitcoinDriver {
         fee_cap: u64,
         step: &Step<'_>,
     ) -> Result<(Vec<Coin>, BTreeMap<OutPoint, Input>), RpcError> {
-        let (mut coins, mut inputs, mut room) = (Vec::new(), BTreeMap::new(), MAX_PSBT);
+        let mut coins = Vec::new();
+        let mut inputs = BTreeMap::new();
+        let mut room = MAX_PSBT;
         for (coin, key) in candidates {
             let fee = self.fee_for(coins.len().saturating_add(1), step.rates.market);
             if coins.len() >= MAX_INPUTS || (!coins.is_empty() && fee > fee_cap / 2) {
@@ -168,7 +188,7 @@ impl BitcoinDriver {
             } else {
                 Some(self.chain.node.transaction(coin.outpoint.txid, coin.height).await?)
             };
-            let size = funding.as_ref().map_or(0, |it| it.base_size()).saturating_add(INPUT_BYTES);
+            let size = funding.as_ref().map_or(0, |tx| tx.base_size()).saturating_add(INPUT_BYTES);
             if let Some(rest) = room.checked_sub(size) {
                 room = rest;
                 inputs.insert(coin.outpoint, key.input(coin.value, funding));
@@ -182,7 +202,7 @@ impl BitcoinDriver {
     /// round may be in the mempool.
     pub(super) async fn remove_spent(&self, coins: &mut Vec<Coin>) -> Result<(), RpcError> {
         for coin in coins.split_off(coins.len().min(1)) {
-            if !self.chain.node.is_spent(coin.outpoint, true).await? {
+            if !self.chain.node.is_spent(coin.outpoint, Spends::WithMempool).await? {
                 coins.push(coin);
             }
         }

@@ -22,7 +22,8 @@ impl BitcoinDriver {
         &mut self,
         jobs: &[&Job],
         payments: &[TxOut],
-        (selection, reused): (&Selection, usize),
+        selection: &Selection,
+        reused: usize,
         step: &mut Step<'_>,
     ) -> Result<(), Obstacle> {
         self.check_funding_size(&selection.coins)?;
@@ -32,13 +33,16 @@ impl BitcoinDriver {
             if !self.chain.node.is_spendable(*coin, self.coin_depth()).await? {
                 let now = step.work.monotonic_now;
                 self.planner.avoided.insert(coin.outpoint, now.plus_ms(AVOID_MS));
-                step.free.retain(|it| it != coin);
+                step.free.retain(|free| free != coin);
                 step.awaited.push(*coin);
                 step.plan.next_plan_at = Some(now);
                 is_spendable = false;
             }
         }
-        let Some(first) = selection.coins.first().filter(|_| is_spendable) else { return Ok(()) };
+        if !is_spendable {
+            return Ok(());
+        }
+        let Some(first) = selection.coins.first() else { return Ok(()) };
 
         let funding = self.funding_transactions(&selection.coins).await?;
         let transaction = self.keys.psbt(&funding, payments, selection)?;

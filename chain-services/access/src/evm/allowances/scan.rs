@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::{APPROVAL_EVENTS, Grant, PERMIT2, Standard};
 use crate::{
-    evm::logs::Log,
+    evm::logs::{Log, contracts_of},
     rpc::{Endpoint, ErrorClass, RpcError},
 };
 
@@ -64,29 +64,32 @@ impl OwnerScan {
     fn resume(&mut self, first: u64, last: u64, tokens: &BTreeSet<Asset>) {
         // A dropped candidate may be of a token that the policy has gained since.
         let lacks_token =
-            |old: &BTreeSet<String>| tokens.iter().any(|it| !old.contains(&it.to_string()));
+            |old: &BTreeSet<String>| tokens.iter().any(|token| !old.contains(&token.to_string()));
         if first < self.first || self.overflowed_with.as_ref().is_some_and(lacks_token) {
             *self = Self::new(first);
         }
+
         // A head that was wrong must not hide the blocks up to it for good.
-        (self.next, self.changed_at) =
-            (self.next.min(last.saturating_add(1)), self.changed_at.min(last));
+        self.next = self.next.min(last.saturating_add(1));
+        self.changed_at = self.changed_at.min(last);
         if self.next <= last && std::mem::take(&mut self.is_at_head) {
             self.next = self.next.saturating_sub(OVERLAP);
         }
-        (self.first, self.next) = (first, self.next.max(first));
+        self.first = first;
+        self.next = self.next.max(first);
     }
 
     fn add(&mut self, log: &Log, last: u64, tokens: &BTreeSet<Asset>) {
         let Some(grant) = Grant::of(log) else { return };
         // Only the owner can cause an event of Permit2.
         let (grants, limit) = if grant.is_among(tokens) || grant.standard == Standard::Permit2 {
-            let height = log.block_number.map_or(last, |it| last.min(it.to()));
+            let height = log.block_number.map_or(last, |number| last.min(number.to()));
             self.changed_at = self.changed_at.max(height);
             (&mut self.known, MAX_KNOWN)
         } else {
             (&mut self.unknown, MAX_UNKNOWN)
         };
+
         // Anybody can make some tokens report an allowance of zero, by transferring nothing.
         if log.data.first_chunk() == Some(&[0; 32]) || grants.contains(&grant) {
             return;
@@ -117,7 +120,8 @@ impl QuerySpan {
 
     fn accept(&mut self, length: u64) {
         if length == self.blocks {
-            (self.accepted, self.successes) = (Some(length), self.successes.wrapping_add(1));
+            self.accepted = Some(length);
+            self.successes = self.successes.wrapping_add(1);
             if self.successes.is_multiple_of(GROWTH_INTERVAL) {
                 self.blocks = length.saturating_add(length.div_ceil(4));
             }
@@ -125,7 +129,7 @@ impl QuerySpan {
     }
 
     fn refuse(&mut self, length: u64) {
-        self.blocks = self.accepted.filter(|it| *it < length).unwrap_or(length / 2);
+        self.blocks = self.accepted.filter(|accepted| *accepted < length).unwrap_or(length / 2);
         self.successes = 0;
     }
 }
@@ -161,12 +165,16 @@ impl ApprovalScan {
     ) -> Result<bool, RpcError> {
         // The position after it must exist.
         let last = last.min(u64::MAX - 1);
-        self.owners.values_mut().for_each(|it| it.resume(request.first, last, request.tokens));
+        for scan in self.owners.values_mut() {
+            scan.resume(request.first, last, request.tokens);
+        }
 
-        let (mut failures, mut rate_limits) = (0_u8, 0_u8);
+        let mut failures = 0_u8;
+        let mut rate_limits = 0_u8;
         let is_late = || request.deadline.is_some_and(|at| Instant::now() >= at);
         // Owners near the head come first, so that a new wallet's history does not delay them.
-        while let Some(from) = self.owners.values().map(|it| it.next).filter(|it| *it <= last).max()
+        while let Some(from) =
+            self.owners.values().map(|scan| scan.next).filter(|next| *next <= last).max()
         {
             if is_late() {
                 return Ok(false);
@@ -174,8 +182,9 @@ impl ApprovalScan {
 
             let length = last.saturating_sub(from).saturating_add(1).min(self.span.blocks);
             let to = from.saturating_add(length).saturating_sub(1);
-            let Err(error) = self.query((from, to), last, request.tokens).await else {
-                (failures, rate_limits) = (0, 0);
+            let Err(error) = self.query(from, to, last, request.tokens).await else {
+                failures = 0;
+                rate_limits = 0;
                 self.span.accept(length);
                 (request.progress)(to, last);
                 continue;
@@ -221,13 +230,15 @@ impl ApprovalScan {
     /// Searches a range for the owners whose position is its first block.
     async fn query(
         &mut self,
-        (from, to): (u64, u64),
+        from: u64,
+        to: u64,
         last: u64,
         tokens: &BTreeSet<Asset>,
     ) -> Result<(), RpcError> {
         self.endpoint.check_identity().await?;
         let mut owners = BTreeMap::new();
-        for (owner, scan) in self.owners.iter_mut().filter(|it| it.1.next == from).take(MAX_OWNERS)
+        for (owner, scan) in
+            self.owners.iter_mut().filter(|(_, scan)| scan.next == from).take(MAX_OWNERS)
         {
             owners.insert(owner.into_word(), scan);
         }
@@ -236,11 +247,8 @@ impl ApprovalScan {
         let logs = match approval_logs(&self.endpoint, from..=to, &words, None).await {
             // A spam token can fill one block with more events than any provider returns.
             Err(error) if from == to && error.class() == ErrorClass::TooLarge => {
-                let known = tokens.iter().filter_map(|asset| match asset {
-                    Asset::Erc20(token) => Some(Address::from(*token)),
-                    _ => None,
-                });
-                let known = Vec::from_iter(known.chain([PERMIT2.into()]));
+                let mut known = contracts_of(tokens);
+                known.push(PERMIT2.into());
                 let logs = approval_logs(&self.endpoint, from..=to, &words, Some(&known)).await?;
                 owners.values_mut().for_each(|scan| scan.mark_overflowed(tokens));
                 logs
@@ -254,7 +262,8 @@ impl ApprovalScan {
             }
         }
         for scan in owners.into_values() {
-            (scan.next, scan.is_at_head) = (to.saturating_add(1), to == last);
+            scan.next = to.saturating_add(1);
+            scan.is_at_head = to == last;
         }
         Ok(())
     }
@@ -272,6 +281,8 @@ pub(in crate::evm) async fn approval_logs(
         ("toBlock", json!(U64::from(*blocks.end()))),
         ("topics", json!([APPROVAL_EVENTS, owners])),
     ]);
-    filter.extend(contracts.map(|contracts| ("address", json!(contracts))));
+    if let Some(contracts) = contracts {
+        filter.insert("address", json!(contracts));
+    }
     endpoint.call("eth_getLogs", json!([filter])).await
 }

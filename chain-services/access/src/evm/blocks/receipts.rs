@@ -18,7 +18,7 @@ use std::{
 
 use alloy_primitives::{Address, B256, Bloom, BloomInput, U64, U256};
 use parking_lot::Mutex;
-use quorate_policy::chain::{Address as ChainAddress, Asset};
+use quorate_policy::chain::Address as ChainAddress;
 use quorate_proto::books::SignedAmount;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
@@ -28,7 +28,9 @@ use crate::{
     directory::Directory,
     evm::{
         fields,
-        logs::{Log, TRANSFER_EVENTS, TokenTransfer, account, wrapped_coins},
+        logs::{
+            Log, TRANSFER_EVENTS, TokenTransfer, account, contracts_of, token_at, wrapped_coins,
+        },
         receipt_fee::FeeFields,
     },
     mentions::{MAX_MENTIONS, MentionScanner},
@@ -70,8 +72,8 @@ pub(super) struct Execution {
 impl Receipt {
     fn execution(&self, directory: &Directory) -> Option<Execution> {
         let status = self.status.filter(|status| *status <= U256::ONE)?;
-        let sender = self.from.filter(|it| directory.has(account(*it)));
-        let wrapped = sender.and_then(|it| wrapped_coins(&self.logs, it, directory));
+        let sender = self.from.filter(|from| directory.has(account(*from)));
+        let wrapped = sender.and_then(|sender| wrapped_coins(&self.logs, sender, directory));
         Some(Execution { has_succeeded: !status.is_zero(), fee: self.fee, wrapped })
     }
 }
@@ -145,14 +147,15 @@ impl BlockResults {
         for log in logs {
             self.bloom.accrue_raw_log(log.address, &log.topics);
             self.add_mentions(&log, scanner);
-            let token = Asset::Erc20(log.address.into_array());
+            let token = token_at(log.address);
             if log.has_malformed_amount() && scanner.directory.tokens.contains(&token) {
                 for party in log.topics.iter().flat_map(|topic| scanner.find(topic.as_slice())) {
                     self.unreadable.entry(log.transaction_hash).or_default().insert(party);
                 }
                 continue;
             }
-            let transfer = TokenTransfer::read(&log).filter(|it| it.concerns(scanner.directory));
+            let transfer =
+                TokenTransfer::read(&log).filter(|transfer| transfer.concerns(scanner.directory));
             if let Some(transfer) = transfer {
                 self.transfers.entry(log.transaction_hash).or_default().push(transfer);
                 self.transfer_count = self.transfer_count.saturating_add(1);
@@ -161,9 +164,8 @@ impl BlockResults {
     }
 
     fn add_mentions(&mut self, log: &Log, scanner: &MentionScanner<'_>) {
-        let is_transfer = log.topics.first().is_some_and(|it| TRANSFER_EVENTS.contains(it));
-        if is_transfer && scanner.directory.tokens.contains(&Asset::Erc20(log.address.into_array()))
-        {
+        let is_transfer = log.topics.first().is_some_and(|event| TRANSFER_EVENTS.contains(event));
+        if is_transfer && scanner.directory.tokens.contains(&token_at(log.address)) {
             return;
         }
         let parts = log.topics.iter().map(B256::as_slice).chain([log.data.as_ref()]);
@@ -175,18 +177,22 @@ impl BlockResults {
     }
 
     fn add_receipt(&mut self, receipt: Receipt, scanner: &MentionScanner<'_>) {
+        let directory = scanner.directory;
         // A repeated receipt would be a second deposit.
-        if let Entry::Vacant(entry) = self.statuses.entry(receipt.transaction_hash) {
-            entry.insert(receipt.execution(scanner.directory));
-            if let Some(sender) = receipt.from.filter(|from| scanner.directory.has(account(*from)))
-            {
-                self.senders.insert(receipt.transaction_hash, sender);
-            }
-            if let Some(to) = receipt.to.map(account).filter(|to| scanner.directory.has(*to)) {
-                self.recipients.insert(receipt.transaction_hash, to);
-            }
-            self.add_logs(receipt.logs, scanner);
+        let Entry::Vacant(entry) = self.statuses.entry(receipt.transaction_hash) else { return };
+        entry.insert(receipt.execution(directory));
+
+        if let Some(sender) = receipt.from
+            && directory.has(account(sender))
+        {
+            self.senders.insert(receipt.transaction_hash, sender);
         }
+        if let Some(to) = receipt.to.map(account)
+            && directory.has(to)
+        {
+            self.recipients.insert(receipt.transaction_hash, to);
+        }
+        self.add_logs(receipt.logs, scanner);
     }
 
     /// Returns false if the header shows that a transfer of these tokens may be missing. A full
@@ -200,15 +206,15 @@ impl BlockResults {
 
 fn may_have_transfers(bloom: &Bloom, tokens: &[Address]) -> bool {
     let has = |bytes: &[u8]| bloom.contains_input(BloomInput::Raw(bytes));
-    TRANSFER_EVENTS.iter().any(|it| has(it.as_slice()))
-        && tokens.iter().any(|it| has(it.as_slice()))
+    TRANSFER_EVENTS.iter().any(|event| has(event.as_slice()))
+        && tokens.iter().any(|token| has(token.as_slice()))
 }
 
 /// Returns whether each log is of this block and occurs once. A repeated log would be a second
 /// deposit, and a signed payment in another block would pass for a theft.
 fn are_distinct_in(logs: &[Log], block: B256) -> bool {
     let mut seen = HashSet::new();
-    logs.iter().all(|log| log.block_hash.is_none_or(|it| it == block) && seen.insert(log))
+    logs.iter().all(|log| log.block_hash.is_none_or(|named| named == block) && seen.insert(log))
 }
 
 pub(crate) async fn block_receipts(
@@ -242,7 +248,7 @@ impl MethodState {
 
     fn after(self, block: U64, error: Option<&RpcError>) -> Self {
         match (self, error) {
-            (_, Some(it)) if it.class() == ErrorClass::Unsupported => {
+            (_, Some(error)) if error.class() == ErrorClass::Unsupported => {
                 Self::Paused(Instant::now(), UNSUPPORTED_PAUSE)
             }
             _ if self.is_paused() => self,
@@ -276,13 +282,7 @@ impl ReceiptReader {
         transactions: &[B256],
         scanner: &MentionScanner<'_>,
     ) -> Result<BlockResults, RpcError> {
-        let directory = scanner.directory;
-        let contract = |asset: &Asset| match asset {
-            Asset::Erc20(token) => Some(Address::from(*token)),
-            _ => None,
-        };
-        let tokens: Vec<Address> = directory.tokens.iter().filter_map(contract).collect();
-
+        let tokens = contracts_of(&scanner.directory.tokens);
         let mut results = BlockResults::default();
         let has_all_hashes = transactions.len() == block.transactions.len();
         if let Some(receipts) = self.block_receipts(block).await? {
@@ -355,12 +355,11 @@ impl ReceiptReader {
         &self,
         block: &FullBlock,
     ) -> Result<Option<Vec<Box<RawValue>>>, RpcError> {
-        let lock = || self.state.lock();
-        if lock().is_paused() || !self.uses_block_receipts {
+        if self.state.lock().is_paused() || !self.uses_block_receipts {
             return Ok(None);
         }
         let answer = block_receipts(&self.endpoint, block.number).await;
-        let mut state = lock();
+        let mut state = self.state.lock();
         *state = state.after(block.number, answer.as_ref().err());
         match unless_refused(answer)? {
             // The node does not have the block yet.
@@ -385,7 +384,8 @@ impl ReceiptReader {
         tokens: &[Address],
         scanner: &MentionScanner<'_>,
     ) -> Result<Option<BlockResults>, RpcError> {
-        let (mut parts, mut results) = (vec![tokens], BlockResults::default());
+        let mut parts = vec![tokens];
+        let mut results = BlockResults::default();
         // An empty list would match every contract.
         while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
             let filter =
@@ -397,7 +397,9 @@ impl ReceiptReader {
                     self.check_count(results.transfer_count)?;
                 }
                 None if part.len() > 1 => {
-                    parts.extend(<[_; 2]>::from(part.split_at(part.len() / 2)));
+                    let (first, second) = part.split_at(part.len() / 2);
+                    parts.push(first);
+                    parts.push(second);
                 }
                 _ => return Ok(None),
             }
@@ -414,9 +416,10 @@ impl ReceiptReader {
     ) -> Result<Option<BlockResults>, RpcError> {
         let logs = self.logs(json!([{"blockHash": block.hash}])).await?;
         let mut results = BlockResults::default();
-        let logs = logs.filter(|it| are_distinct_in(it, block.hash));
+        let logs = logs.filter(|logs| are_distinct_in(logs, block.hash));
         results.add_logs(logs.unwrap_or_default(), scanner);
-        Ok(Some(results).filter(|it| !it.bloom.is_zero() && it.covers(&block.bloom(), tokens)))
+        let is_complete = !results.bloom.is_zero() && results.covers(&block.bloom(), tokens);
+        Ok(is_complete.then_some(results))
     }
 
     /// Returns `None` if the transaction is unreadable.

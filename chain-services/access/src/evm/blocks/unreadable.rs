@@ -19,7 +19,8 @@ use crate::{
 /// theft.
 pub(super) fn add_unreadable(
     position: usize,
-    (json, tx): (&RawValue, Option<&Transaction<'_>>),
+    json: &RawValue,
+    tx: Option<&Transaction<'_>>,
     results: &mut BlockResults,
     scanner: &MentionScanner<'_>,
     block: &mut Block,

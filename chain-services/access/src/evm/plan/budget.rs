@@ -40,8 +40,10 @@ impl Obstacle {
     /// Lists the job as blocked.
     pub(super) fn report(self, job: &Job, plan: &mut Plan) {
         plan.blocked.push(Blocked { id: job.id, problem: self.problem, detail: self.detail });
-        plan.top_up = plan.top_up.or(self.top_up);
-        plan.unfunded.extend(self.top_up.map(|_| job.id));
+        if let Some(top_up) = self.top_up {
+            plan.top_up.get_or_insert(top_up);
+            plan.unfunded.push(job.id);
+        }
     }
 
     fn no_gas(missing: U256) -> Self {
@@ -71,8 +73,12 @@ pub(super) struct PriceTerms {
 
 impl PriceTerms {
     pub(super) fn replacing(slot: &Slot<'_>, cap: U256) -> Self {
-        let (replaced, rejected_tip) = (slot.pooled_fees(), slot.rejected_tip());
-        Self { cap, replaced, rejected_tip, reserved: slot.max_cost() }
+        Self {
+            cap,
+            replaced: slot.pooled_fees(),
+            rejected_tip: slot.rejected_tip(),
+            reserved: slot.max_cost(),
+        }
     }
 }
 
@@ -90,6 +96,7 @@ impl PricedCall {
     }
 }
 
+/// The prices and the unreserved funds of one step.
 #[derive(Debug)]
 pub(super) struct Budget {
     pub(super) market: Market,
@@ -112,10 +119,11 @@ impl Budget {
     ) -> Result<Self, RpcError> {
         let (market, extra_fees) = chain.prices(height).await?;
         let extra_fees = extra_fees.unwrap_or_default();
-        let (coins, floor) =
-            (reader.balance(Asset::Native, height).await?, chain.tracker.fee_floor());
+        let coins = reader.balance(Asset::Native, height).await?;
+        let floor = chain.tracker.fee_floor();
         let balances = BTreeMap::from([(Asset::Native, Ok(coins))]);
         let mut budget = Self { market, floor, extra_fees, balances, reserved: BTreeMap::new() };
+
         for slot in slots.values() {
             let gas = slot.attempts.iter().map(|(_, attempt)| attempt.gas).max();
             let extra = extra_fees.total(U256::from(gas.unwrap_or(0)));
@@ -154,7 +162,8 @@ impl Budget {
     }
 
     pub(super) fn check_funds(&self, payment: &TransferIntent) -> Result<(), Obstacle> {
-        let (asset, amount) = (payment.asset, to_u256(payment.amount));
+        let asset = payment.asset;
+        let amount = to_u256(payment.amount);
         match self.available(asset) {
             Some(available) if available >= amount => Ok(()),
             Some(available) => Err(Obstacle::new(
@@ -265,7 +274,9 @@ impl Budget {
             return Err(Obstacle::new(Problem::FeeAboveCap, detail));
         };
 
-        if let Some(tip) = rejected_tip.filter(|tip| wanted.priority() < raised(*tip)) {
+        if let Some(tip) = rejected_tip
+            && wanted.priority() < raised(tip)
+        {
             let detail = format!(
                 "a tip of {tip} wei per gas is rejected and the cap is {cap}; waiting for lower fees"
             );
@@ -276,10 +287,11 @@ impl Budget {
         let fixed = if reserved.is_zero() { call.value.saturating_add(extra) } else { call.value };
         let funds = self.available(Asset::Native).unwrap_or_default().saturating_add(reserved);
         let affordable = per_gas(funds.saturating_sub(fixed)).min(cap_per_gas);
-        let Some(fees) = market.offer(replaced, affordable).filter(|_| funds >= fixed) else {
-            let missing = total(wanted.max).saturating_add(fixed).saturating_sub(funds);
-            return Err(Obstacle::no_gas(missing));
-        };
-        Ok((fees, total(fees.max).saturating_add(fixed)))
+        if funds >= fixed
+            && let Some(fees) = market.offer(replaced, affordable)
+        {
+            return Ok((fees, total(fees.max).saturating_add(fixed)));
+        }
+        Err(Obstacle::no_gas(total(wanted.max).saturating_add(fixed).saturating_sub(funds)))
     }
 }

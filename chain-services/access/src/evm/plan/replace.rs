@@ -22,6 +22,14 @@ use crate::{
 /// The age, in poll intervals, from which an accepted attempt is looked for in the mempool.
 const MEMPOOL_CHECK_STEPS: u32 = 4;
 
+/// The successor of an attempt.
+enum Replacement {
+    Draft(UnsignedTransaction),
+    /// It would do no better than the attempt.
+    NoBetter,
+    Blocked(Obstacle),
+}
+
 impl Planner {
     /// Passes on the rejections that concern all accounts of the chain.
     pub(super) fn note_rejections(step: &Step<'_>) {
@@ -44,19 +52,22 @@ impl Planner {
 
         let slots = step.slots;
         for (nonce, slot) in slots.range(..=searching.map_or(u64::MAX, |(nonce, _)| *nonce)) {
-            let newest = slot.attempts.iter().rfind(|(record, _)| !record.claims.is_empty());
-            if let Some((job, (_, newest))) = slot.job.filter(|it| it.may_attempt).zip(newest)
-                && !slot.is_cancelled()
-                && (self.is_overdue(*nonce, step.work.monotonic_now) || slot.rejection().is_some())
-            {
-                match self.replacement(step, job, slot, newest).await? {
-                    Ok(Some(transaction)) => {
-                        step.plan.drafts.push(self.draft(Some(job), &transaction));
-                        step.plan.skipped_broadcasts.extend(slot.signed().map(|(it, _)| it.id));
-                    }
-                    Ok(None) => {}
-                    Err(obstacle) => obstacle.report(job, &mut step.plan),
+            let Some(job) = slot.job else { continue };
+            let newest = slot.attempts.iter().rfind(|(record, _)| !record.is_cancellation());
+            let Some((_, newest)) = newest else { continue };
+            let is_due =
+                self.is_overdue(*nonce, step.work.monotonic_now) || slot.rejection().is_some();
+            if !job.may_attempt || slot.is_cancelled() || !is_due {
+                continue;
+            }
+
+            match self.replacement(step, job, slot, newest).await? {
+                Replacement::Draft(transaction) => {
+                    step.plan.drafts.push(self.draft(Some(job), &transaction));
+                    step.plan.skipped_broadcasts.extend(slot.signed().map(|(record, _)| record.id));
                 }
+                Replacement::NoBetter => {}
+                Replacement::Blocked(obstacle) => obstacle.report(job, &mut step.plan),
             }
         }
 
@@ -66,15 +77,16 @@ impl Planner {
         Ok(())
     }
 
-    /// Returns the successor of a job's newest attempt, or `None` if it would do no better.
+    /// Prices the successor of a job's newest attempt.
     async fn replacement(
         &mut self,
         step: &mut Step<'_>,
         job: &Job,
         slot: &Slot<'_>,
         newest: &UnsignedTransaction,
-    ) -> Result<Result<Option<UnsignedTransaction>, Obstacle>, RpcError> {
-        let (reader, head, call) = (step.reader, step.head, &newest.call);
+    ) -> Result<Replacement, RpcError> {
+        let Step { reader, head, .. } = *step;
+        let call = &newest.call;
         let is_first = newest.nonce == head.mined;
         let is_overdue = self.is_overdue(newest.nonce, step.work.monotonic_now);
         let rejection = slot.rejection().map(|(class, _)| class);
@@ -82,7 +94,7 @@ impl Planner {
         let max_fee = step.work.max_fee;
         let budget = step.budget().await?;
         if is_first && let Err(obstacle) = budget.check_gas(slot.max_cost()) {
-            return Ok(Err(obstacle));
+            return Ok(Replacement::Blocked(obstacle));
         }
 
         if is_first && rejection == Some(ErrorClass::InsufficientFunds) {
@@ -91,11 +103,12 @@ impl Planner {
             let coins = budget.coins();
             let is_confirmed = self.rejected_balance.replace(coins) == Some(coins);
             if is_confirmed && let Some(obstacle) = budget.unknown_fee(call, max_fee) {
-                return Ok(Err(obstacle));
+                return Ok(Replacement::Blocked(obstacle));
             }
         }
 
-        let is_underpriced = slot.signed_fees().is_none_or(|it| budget.market.is_underpriced(it));
+        let is_underpriced =
+            slot.signed_fees().is_none_or(|fees| budget.market.is_underpriced(fees));
         let lacks_gas = rejection == Some(ErrorClass::GasTooLow);
         let is_needed = match rejection {
             Some(ErrorClass::Underpriced | ErrorClass::GasTooLow) => true,
@@ -105,14 +118,14 @@ impl Planner {
         };
         // A well-priced attempt that only waits for a lower nonce gains nothing from a higher fee.
         if !(is_needed || (is_first && is_overdue)) {
-            return Ok(Ok(None));
+            return Ok(Replacement::NoBetter);
         }
 
         let terms = PriceTerms::replacing(slot, to_u256(job.fee_cap));
         // The newest limit of a token transfer may include padding that its successor omits.
         let lowest_gas = if call.input.is_empty() { newest.gas } else { MIN_TOKEN_GAS };
         if !is_first && let Err(obstacle) = budget.quote(call, lowest_gas, terms) {
-            return Ok(Err(obstacle));
+            return Ok(Replacement::Blocked(obstacle));
         }
 
         let chain_id = self.sender.chain_id;
@@ -129,14 +142,14 @@ impl Planner {
             let needed = newest.gas.saturating_add(1);
             match checked_gas_limits(reader, chain_id, call, needed, head.height).await? {
                 Ok(raised) if is_overdue => gas = raised.least,
-                _ => return Ok(Ok(None)),
+                _ => return Ok(Replacement::NoBetter),
             }
         }
 
         Ok(match budget.price(call.clone(), gas, terms) {
-            Ok(priced) => Ok(Some(priced.at(newest.nonce))),
-            Err(obstacle) if is_needed => Err(obstacle),
-            Err(_) => Ok(None),
+            Ok(priced) => Replacement::Draft(priced.at(newest.nonce)),
+            Err(obstacle) if is_needed => Replacement::Blocked(obstacle),
+            Err(_) => Replacement::NoBetter,
         })
     }
 
@@ -145,12 +158,16 @@ impl Planner {
     pub(super) async fn skip_broadcasts(&self, step: &mut Step<'_>) -> Result<(), RpcError> {
         let wait_ms = to_ms(self.settings.poll_interval.saturating_mul(MEMPOOL_CHECK_STEPS));
         let is_old = |at| step.work.monotonic_now.ms_since(at) >= wait_ms;
-        let (mut accepted, mut is_behind_rejection) = (Vec::new(), false);
+
+        let mut accepted = Vec::new();
+        let mut is_behind_rejection = false;
         for (nonce, slot) in step.slots {
             let mut signed = slot.signed().map(|(record, _)| record);
             let Some(newest) = signed.next_back() else { continue };
-            let outbid = signed.filter(|_| newest.is_accepted);
-            step.plan.skipped_broadcasts.extend(outbid.map(|it| it.id));
+            if newest.is_accepted {
+                step.plan.skipped_broadcasts.extend(signed.map(|outbid| outbid.id));
+            }
+
             if is_behind_rejection && (newest.is_accepted || newest.rejection.is_some()) {
                 step.plan.skipped_broadcasts.push(newest.id);
             } else if newest.is_accepted
@@ -161,6 +178,7 @@ impl Planner {
             }
             is_behind_rejection |= newest.rejection.is_some();
         }
+
         if accepted.len() > 1 {
             let pending = step.reader.nonce(BlockNumberOrTag::Pending).await?;
             let pooled = accepted.into_iter().filter(|(nonce, _)| *nonce < pending);

@@ -29,18 +29,19 @@ pub(super) struct LastSimulation {
 
 impl Planner {
     pub(super) async fn start(&mut self, step: &mut Step<'_>) -> Result<(), RpcError> {
-        let (reader, head, work) = (step.reader, step.head, step.work);
+        let Step { reader, head, work, .. } = *step;
         let is_new = |job: &&Job| job.may_attempt && job.conflict_key.is_none();
         let mut jobs: Vec<&Job> = work.jobs.iter().filter(is_new).collect();
         let kept = jobs.iter().filter_map(|job| self.simulations.remove_entry(&job.id));
         self.simulations = kept.collect();
         // Blocked jobs take turns after the others, so that many of them hold up none.
-        jobs.sort_by_key(|job| self.simulations.get(&job.id).map(|it| it.expires_at));
+        jobs.sort_by_key(|job| self.simulations.get(&job.id).map(|last| last.expires_at));
 
         let chain_id = self.sender.chain_id;
         let end = self.window_end(head);
         let free = self.history.free(step.slots, head.mined..end).len();
-        let (mut simulations, mut has_untried) = (Vec::new(), false);
+        let mut simulations = Vec::new();
+        let mut has_untried = false;
         for job in jobs {
             let Some(call) = Call::paying(&job.payment) else { continue };
             let has_turn = simulations.len() < free;
@@ -90,20 +91,20 @@ impl Planner {
         call: &Call,
         has_turn: bool,
     ) -> Result<Result<(), Obstacle>, RpcError> {
-        let (reader, height) = (step.reader, step.head.height);
-        let (asset, jobs) = (job.payment.asset, &step.work.jobs);
+        let Step { reader, head, work, .. } = *step;
+        let asset = job.payment.asset;
         let last = self.simulations.get(&job.id);
-        let last = last.filter(|it| !has_turn || step.work.monotonic_now < it.expires_at);
-        let gas = match last.map(|it| it.gas.clone()).transpose() {
+        let last = last.filter(|last| !has_turn || work.monotonic_now < last.expires_at);
+        let gas = match last.map(|last| last.gas.clone()).transpose() {
             Ok(gas) => gas,
             Err(obstacle) => return Ok(Err(obstacle)),
         };
 
         let budget = step.budget().await?;
-        match budget.read_token(reader, asset, height).await {
+        match budget.read_token(reader, asset, head.height).await {
             // The token's code may cause the error, so it must not block other assets.
             Err(error @ RpcError::Rejected { .. })
-                if jobs.iter().any(|it| it.payment.asset != asset) =>
+                if work.jobs.iter().any(|other| other.payment.asset != asset) =>
             {
                 let detail = format!("failed to read the balance of {asset}; retrying: {error}");
                 return Ok(Err(Obstacle::new(Problem::of_rpc_error(&error), detail)));
@@ -111,14 +112,16 @@ impl Planner {
             result => result?,
         }
 
-        let terms = budget.first_terms(job);
-        let quote = |()| gas.map_or(Ok(()), |gas| budget.quote(call, gas.least, terms).map(drop));
-        Ok(budget.check_funds(&job.payment).and_then(quote))
+        if let Err(obstacle) = budget.check_funds(&job.payment) {
+            return Ok(Err(obstacle));
+        }
+        let Some(gas) = gas else { return Ok(Ok(())) };
+        Ok(budget.quote(call, gas.least, budget.first_terms(job)).map(drop))
     }
 
     /// Keeps a result. A failure is kept longer as it lasts.
     fn note_simulation(&mut self, job: &Job, gas: Result<GasLimits, Obstacle>, now: MonotonicTime) {
-        let first_at = self.simulations.get(&job.id).map_or(now, |it| it.first_at);
+        let first_at = self.simulations.get(&job.id).map_or(now, |last| last.first_at);
         let longest_ms = to_ms(self.longest_pause).saturating_mul(ESTIMATE_PAUSES);
         let lifetime_ms = match gas {
             Ok(_) => longest_ms,

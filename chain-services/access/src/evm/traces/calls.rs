@@ -82,24 +82,42 @@ fn covers(traced: &HashSet<B256>, block: &TracedBlock) -> bool {
 /// Reads the result of `debug_traceBlockByHash` with `callTracer`.
 pub(super) fn nested(answer: &RawValue, block: &TracedBlock) -> Option<Vec<CoinTransfer>> {
     let traces: Vec<TransactionTrace<'_>> = serde_json::from_str(answer.get()).ok()?;
-    let (mut all, mut traced, mut budget) = (Vec::new(), HashSet::new(), MAX_PARSED);
     let is_aligned = traces.len() == block.transactions.len();
+
+    let mut all = Vec::new();
+    let mut traced = HashSet::new();
+    let mut budget = MAX_PARSED;
     for (index, trace) in traces.into_iter().enumerate() {
-        let by_position = || block.transactions.get(index).filter(|_| is_aligned).map(|tx| tx.hash);
-        let transaction = trace.tx_hash.or_else(by_position).filter(|it| traced.insert(*it))?;
+        let transaction = match trace.tx_hash {
+            Some(hash) => hash,
+            None if is_aligned => block.transactions.get(index)?.hash,
+            None => return None,
+        };
+        if !traced.insert(transaction) {
+            return None;
+        }
+
         let mut pending = vec![(trace.result, 0_usize)];
         while let Some((json, depth)) = pending.pop() {
-            budget = budget.checked_sub(json.get().len()).filter(|_| depth <= MAX_DEPTH)?;
+            if depth > MAX_DEPTH {
+                return None;
+            }
+            budget = budget.checked_sub(json.get().len())?;
             let frame: Frame<'_> = serde_json::from_str(json.get()).ok()?;
             if has_failed(frame.error.as_deref()) {
                 continue;
             }
-            let pays = PAYING_FRAMES.iter().any(|it| it.eq_ignore_ascii_case(&frame.kind));
-            if let Some(wei) = frame.value.filter(|it| depth > 0 && pays && !it.is_zero()) {
+
+            let pays = PAYING_FRAMES.iter().any(|kind| kind.eq_ignore_ascii_case(&frame.kind));
+            if depth > 0
+                && pays
+                && let Some(wei) = frame.value
+                && !wei.is_zero()
+            {
                 all.push(CoinTransfer::new(transaction, frame.from.zip(frame.to)?, wei));
             }
             let children = frame.calls.into_iter().flatten();
-            pending.extend(children.map(|it| (it, depth.saturating_add(1))));
+            pending.extend(children.map(|child| (child, depth.saturating_add(1))));
         }
     }
     covers(&traced, block).then_some(all)
@@ -113,12 +131,17 @@ pub(super) fn flat(answer: &RawValue, block: &TracedBlock) -> Option<Vec<CoinTra
         (a.transaction_hash, &a.trace_address).cmp(&(b.transaction_hash, &b.trace_address))
     });
 
-    let (mut all, mut traced) = (Vec::new(), HashSet::new());
-    let (mut previous, mut reverted) = (None, None::<(B256, &[u32])>);
+    let mut all = Vec::new();
+    let mut traced = HashSet::new();
+    let mut previous = None;
+    let mut reverted: Option<(B256, &[u32])> = None;
     for FlatTrace { kind, action, result, error, trace_address, block_hash, transaction_hash } in
         &traces
     {
-        let Some(transaction) = transaction_hash.filter(|_| kind != "reward") else { continue };
+        let Some(transaction) = *transaction_hash else { continue };
+        if kind == "reward" {
+            continue;
+        }
         let position = (transaction, trace_address.as_slice());
         if *block_hash != block.hash || previous.replace(position) == Some(position) {
             return None;
@@ -138,13 +161,14 @@ pub(super) fn flat(answer: &RawValue, block: &TracedBlock) -> Option<Vec<CoinTra
         let (parties, value) = match (kind.as_str(), action.call_type.as_deref()) {
             _ if trace_address.is_empty() => continue,
             ("call", Some("call")) => (action.from.zip(action.to), action.value),
-            ("create", _) => {
-                (action.from.zip(result.as_ref().and_then(|it| it.address)), action.value)
-            }
+            ("create", _) => (
+                action.from.zip(result.as_ref().and_then(|creation| creation.address)),
+                action.value,
+            ),
             ("suicide", _) => (action.address.zip(action.refund_address), action.balance),
             _ => continue,
         };
-        if let Some(wei) = value.filter(|it| !it.is_zero()) {
+        if let Some(wei) = value.filter(|wei| !wei.is_zero()) {
             all.push(CoinTransfer::new(transaction, parties?, wei));
         }
     }

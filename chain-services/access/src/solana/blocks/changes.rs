@@ -11,7 +11,7 @@ use quorate_policy::{
 };
 use quorate_proto::books::SignedAmount;
 
-use super::{Differences, Entry, TokenBalance, address, amount};
+use super::{Differences, Entry, TokenBalance, TokenChange, address, amount};
 use crate::{
     changes::{Cause, ChangeLog},
     solana::node::TOKEN_PROGRAMS,
@@ -66,48 +66,60 @@ impl WatchedTransaction<'_> {
 
         let unspendable = self.unspendable(log);
         let keys: BTreeSet<_> = rest.0.keys().chain(unspendable.0.keys()).copied().collect();
-        for key @ (asset, owner) in keys.into_iter().filter(|(_, owner)| directory.has(*owner)) {
-            let (total, held) = (rest.get(key), unspendable.get(key));
-            let others = Vec::from_iter(rest.owners(asset, total.is_negative()));
-            let counterparty = match others.as_slice() {
-                _ if total == 0 => None,
-                [only] => Some(*only),
-                // A gain must not pass for a third party's payment if it may be the wallet's own.
-                _ => others.iter().copied().find(|it| total.is_positive() && directory.has(*it)),
-            };
-
-            let mut deposit = self.deposits.get(&key).copied();
-            if held != 0 {
-                let value = (asset, signed(held));
-                log.add(owner, value, Cause::Unspendable, counterparty, deposit.take());
+        for key @ (_, owner) in keys {
+            if directory.has(owner) {
+                self.add_transfers(key, &rest, unspendable.get(key), log);
             }
+        }
+    }
 
-            let gains = others.iter().map(|it| (*it, rest.get((asset, *it))));
-            let unreceived = gains.clone().fold(total, |left, (_, it)| left.saturating_add(it));
-            let is_sole_sender = held == 0 && rest.owners(asset, false).eq([owner]);
-            if is_sole_sender && unreceived <= 0 {
-                for (to, gain) in gains {
-                    log.add(
-                        owner,
-                        (asset, signed(gain).negated()),
-                        Cause::Transfer,
-                        Some(to),
-                        None,
-                    );
-                }
-                // Tokens that were burnt, or withheld as a transfer fee.
-                log.add(owner, (asset, signed(unreceived)), Cause::Transfer, None, None);
-            } else {
-                let value = (asset, signed(total.saturating_sub(held)));
-                log.add(owner, value, Cause::Transfer, counterparty, deposit);
+    /// Explains a watched owner's difference in one asset. `differences` has no fee or rent left.
+    fn add_transfers(
+        &self,
+        key @ (asset, owner): (Asset, Address),
+        differences: &Differences,
+        unspendable: i128,
+        log: &mut ChangeLog<'_>,
+    ) {
+        let total = differences.get(key);
+        let others = differences.counterparties(asset, total);
+        let counterparty = match others.as_slice() {
+            _ if total == 0 => None,
+            [only] => Some(*only),
+            // A gain must not pass for a third party's payment if it may be the wallet's own.
+            _ if total.is_positive() => {
+                others.iter().copied().find(|sender| log.directory.has(*sender))
             }
+            _ => None,
+        };
+
+        let mut deposit = self.deposits.get(&key).copied();
+        if unspendable != 0 {
+            let value = (asset, signed(unspendable));
+            log.add(owner, value, Cause::Unspendable, counterparty, deposit.take());
+        }
+
+        let gain_of = |recipient: Address| differences.get((asset, recipient));
+        let unreceived = others.iter().copied().map(gain_of).fold(total, i128::saturating_add);
+        let is_sole_sender = unspendable == 0 && differences.senders(asset) == [owner];
+        if is_sole_sender && unreceived <= 0 {
+            for recipient in others {
+                let loss = (asset, signed(gain_of(recipient)).negated());
+                log.add(owner, loss, Cause::Transfer, Some(recipient), None);
+            }
+            // Tokens that were burnt, or withheld as a transfer fee.
+            log.add(owner, (asset, signed(unreceived)), Cause::Transfer, None, None);
+        } else {
+            let value = (asset, signed(total.saturating_sub(unspendable)));
+            log.add(owner, value, Cause::Transfer, counterparty, deposit);
         }
     }
 
     /// Returns the differences of watched owners outside their associated token accounts.
     fn unspendable(&self, log: &ChangeLog<'_>) -> Differences {
         let mut found = Differences::default();
-        for (balance, key @ (_, owner), change) in self.entry.token_changes(log.directory) {
+        for TokenChange { balance, asset, owner, change } in self.entry.token_changes(log.directory)
+        {
             let account = self.keys.get(balance.account_index).copied().flatten();
             // Only the mint's own program can have made an account at one of these addresses.
             let is_associated = |mint: Address| {
@@ -115,7 +127,7 @@ impl WatchedTransaction<'_> {
                 TOKEN_PROGRAMS.iter().any(|(_, program)| derive(*program) == account)
             };
             if log.directory.has(owner) && !address(&balance.mint).is_some_and(is_associated) {
-                found.add(key, change);
+                found.add((asset, owner), change);
             }
         }
         found
@@ -124,51 +136,56 @@ impl WatchedTransaction<'_> {
     /// Finds the markers, token accounts and nonce accounts that a watched signer opens or closes.
     fn rent_payments(&self, log: &ChangeLog<'_>) -> Vec<RentPayment> {
         let Entry { transaction, meta, .. } = self.entry;
-        let own = Vec::from_iter(self.signers.iter().copied().filter(|it| log.directory.has(*it)));
+        let own = Vec::from_iter(
+            self.signers.iter().copied().filter(|signer| log.directory.has(*signer)),
+        );
         let seeds = self.message.windows(SEED_LENGTH).filter_map(Marker::from_seed);
         let of_signers = |marker: Marker| {
             own.iter().filter_map(move |signer| Some((marker.address(*signer)?, *signer)))
         };
         let markers: BTreeMap<Address, Address> = seeds.flat_map(of_signers).collect();
 
-        let names = |sysvar: &str| transaction.account_keys.iter().any(|it| it.pubkey == sysvar);
+        let names = |sysvar: &str| transaction.account_keys.iter().any(|key| key.pubkey == sysvar);
         let uses_nonce = names(RECENT_BLOCKHASHES);
         // Clusters may require less rent, but a small payment with a durable nonce is no rent.
         let lowest_rent = if names(RENT) { 1 } else { NONCE_ACCOUNT_LAMPORTS };
-        let sole_signer = own.first().copied().filter(|_| self.signers.len() == 1);
-        let (tokens_before, tokens_after) =
-            (by_account(&meta.pre_token_balances), by_account(&meta.post_token_balances));
+        let sole_signer = if self.signers.len() == 1 { own.first().copied() } else { None };
+        let tokens_before = by_account(&meta.pre_token_balances);
+        let tokens_after = by_account(&meta.post_token_balances);
 
-        let payment =
-            |(index, (key, (before, after))): (usize, (&Option<Address>, (&u64, &u64)))| {
-                let account = key.filter(|it| before != after && !log.directory.has(*it))?;
-                let change = i128::from(*after).saturating_sub((*before).into());
-                let is_nonce_account = uses_nonce
-                    && before.min(after) == &0
-                    && (lowest_rent..=NONCE_ACCOUNT_LAMPORTS).contains(before.max(after));
-                let (signer, locked) = match (tokens_before.get(&index), tokens_after.get(&index)) {
-                    (None, Some(opened)) => (sole_signer?, change.saturating_sub(wrapped(opened))),
-                    (Some(closed), None) => {
-                        let owner =
-                            address(closed.owner.as_ref()?).filter(|it| own.contains(it))?;
-                        (owner, change.saturating_add(wrapped(closed)))
-                    }
-                    (None, None) if is_nonce_account => (sole_signer?, change),
-                    _ => (*markers.get(&account)?, change),
-                };
-                Some(RentPayment { signer, account, locked })
+        let payment_at = |index: usize| {
+            let account = (*self.keys.get(index)?)?;
+            let before = *meta.pre_balances.get(index)?;
+            let after = *meta.post_balances.get(index)?;
+            if before == after || log.directory.has(account) {
+                return None;
+            }
+
+            let change = i128::from(after).saturating_sub(before.into());
+            let is_nonce_account = uses_nonce
+                && before.min(after) == 0
+                && (lowest_rent..=NONCE_ACCOUNT_LAMPORTS).contains(&before.max(after));
+            let (signer, locked) = match (tokens_before.get(&index), tokens_after.get(&index)) {
+                (None, Some(opened)) => (sole_signer?, change.saturating_sub(wrapped(opened))),
+                (Some(closed), None) => {
+                    let owner =
+                        address(closed.owner.as_ref()?).filter(|owner| own.contains(owner))?;
+                    (owner, change.saturating_add(wrapped(closed)))
+                }
+                (None, None) if is_nonce_account => (sole_signer?, change),
+                _ => (*markers.get(&account)?, change),
             };
-
-        let balances = meta.pre_balances.iter().zip(&meta.post_balances);
-        self.keys.iter().zip(balances).enumerate().filter_map(payment).collect()
+            Some(RentPayment { signer, account, locked })
+        };
+        (0..self.keys.len()).filter_map(payment_at).collect()
     }
 }
 
 fn by_account(balances: &Option<Vec<TokenBalance>>) -> BTreeMap<usize, &TokenBalance> {
-    balances.iter().flatten().map(|it| (it.account_index, it)).collect()
+    balances.iter().flatten().map(|balance| (balance.account_index, balance)).collect()
 }
 
 /// Returns the lamports of a token account that are its balance and not its rent.
 fn wrapped(balance: &TokenBalance) -> i128 {
-    balance.amount().filter(|_| balance.mint == WRAPPED_SOL).unwrap_or(0)
+    if balance.mint == WRAPPED_SOL { balance.amount().unwrap_or(0) } else { 0 }
 }

@@ -21,19 +21,27 @@ use crate::{
 /// Returns the rise of an owner's balance of a mint in a transaction; `None` if the answer does not
 /// show one.
 fn token_gain(transaction: &Value, mint: Address, owner: Address) -> Option<u64> {
-    let (mint, owner) = (mint.to_string(), owner.to_string());
-    let balance = |list: &str| {
-        let mut accounts = transaction.get("meta")?.get(list)?.as_array()?.iter().filter(|it| {
-            it.get("mint").is_some_and(|it| *it == mint)
-                && it.get("owner").is_some_and(|it| *it == owner)
-        });
-        accounts.try_fold(None, |sum: Option<u64>, account| {
-            let amount = account.pointer("/uiTokenAmount/amount")?.as_str()?.parse().ok()?;
-            sum.unwrap_or(0).checked_add(amount).map(Some)
-        })
+    let mint = mint.to_string();
+    let owner = owner.to_string();
+    let is_own = |account: &&Value| {
+        account.get("mint").is_some_and(|named| *named == mint)
+            && account.get("owner").is_some_and(|named| *named == owner)
     };
-    // An account that the transaction creates has no earlier balance.
-    balance("postTokenBalances")??.checked_sub(balance("preTokenBalances")?.unwrap_or(0))
+    let amounts_in = |list: &str| -> Option<Vec<u64>> {
+        let accounts = transaction.get("meta")?.get(list)?.as_array()?.iter().filter(is_own);
+        accounts
+            .map(|account| account.pointer("/uiTokenAmount/amount")?.as_str()?.parse().ok())
+            .collect()
+    };
+    let sum = |amounts: Vec<u64>| amounts.into_iter().try_fold(0, u64::checked_add);
+
+    // An account that the transaction creates has no earlier balance, but it must have a later one.
+    let before = amounts_in("preTokenBalances")?;
+    let after = amounts_in("postTokenBalances")?;
+    if after.is_empty() {
+        return None;
+    }
+    sum(after)?.checked_sub(sum(before)?)
 }
 
 impl AmountReader for SolanaDriver {
@@ -55,12 +63,18 @@ impl AmountReader for SolanaDriver {
         Box::pin(async move {
             let Asset::SplMint(mint) = job.payment.asset else { return Ok(None) };
             let mint = Address::from_bytes(mint);
-            if self.node.mint(mint).await?.is_none_or(|it| it.program != TokenProgram::Token2022) {
+            if self
+                .node
+                .mint(mint)
+                .await?
+                .is_none_or(|mint| mint.program != TokenProgram::Token2022)
+            {
                 return Ok(None);
             }
-            let read = |it: Endpoint| async move {
+            let read = |endpoint: Endpoint| async move {
                 let config = json!({"commitment": FINALIZED, "encoding": "json", "maxSupportedTransactionVersion": ANY_VERSION});
-                let found: Value = it.call("getTransaction", json!([signature, config])).await?;
+                let found: Value =
+                    endpoint.call("getTransaction", json!([signature, config])).await?;
                 Ok(token_gain(&found, mint, job.payment.recipient))
             };
             Ok(self.account.endpoints.agreed(read).await?.map(Amount::from_u64))

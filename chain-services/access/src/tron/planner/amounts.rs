@@ -16,6 +16,7 @@ use crate::{
         TronDriver,
         node::{SOLID, Simulation},
         progress::receipt,
+        receipt::TokenTransfer,
         transaction::{Envelope, TronAddress, encode, transfer_call},
     },
 };
@@ -24,24 +25,38 @@ use crate::{
 /// cannot simulate one. It is about that of USDT.
 const USUAL_ENERGY: u64 = 65_000;
 
+/// Returns what an address has kept. A token may take its fee back from the recipient.
+fn net_gain(transfers: &[TokenTransfer], address: Address) -> Amount {
+    let mut gains = Amount::ZERO;
+    let mut losses = Amount::ZERO;
+    for &TokenTransfer { from, to, value: (_, amount), .. } in transfers {
+        if to == address {
+            gains = gains.saturating_add(amount);
+        } else if from == address {
+            losses = losses.saturating_add(amount);
+        }
+    }
+    gains.saturating_sub(losses)
+}
+
 impl TronDriver {
     /// Returns the fee that nodes count for sending a balance to the main address.
     async fn sweep_fee(&self, asset: Asset, balance: Amount) -> Result<Amount, RpcError> {
         let invalid = || RpcError::Invalid(format!("no Tron transaction can send {asset}"));
         let recipient = Address::parse(&self.account.main.address).map_err(|_| invalid())?;
-        let energy = match TronAddress::of_token(asset).zip(TronAddress::of(recipient)) {
-            Some((token, main)) => {
-                match self
-                    .node
-                    .simulate((self.sender, token), &transfer_call(main, balance))
-                    .await?
-                {
-                    Simulation::Succeeded { energy, .. } => energy.max(USUAL_ENERGY),
-                    Simulation::Failed(_) => USUAL_ENERGY,
-                }
-            }
-            None => 0,
-        };
+        let mut energy = 0;
+        if let Some(token) = TronAddress::of_token(asset)
+            && let Some(main) = TronAddress::of(recipient)
+        {
+            energy = match self
+                .node
+                .simulate(self.sender, token, &transfer_call(main, balance))
+                .await?
+            {
+                Simulation::Succeeded { energy, .. } => energy.max(USUAL_ENERGY),
+                Simulation::Failed(_) => USUAL_ENERGY,
+            };
+        }
 
         let (solid, prices) = self.terms().await?;
         let envelope = Envelope {
@@ -81,21 +96,11 @@ impl AmountReader for TronDriver {
         job: &'a Job,
         hash: &'a str,
     ) -> BoxFuture<'a, Result<Option<Amount>, RpcError>> {
-        let read = move |it: Endpoint| async move {
-            let (asset, recipient) = (job.payment.asset, job.payment.recipient);
-            let found = receipt(&it, SOLID, hash).await?;
-            let transfers = found.and_then(|found| found.token_transfers(&[asset].into()));
-            Ok(transfers.map(|all| {
-                let (mut gains, mut losses) = (Amount::ZERO, Amount::ZERO);
-                for transfer in all {
-                    if transfer.to == recipient {
-                        gains = gains.saturating_add(transfer.value.1);
-                    } else if transfer.from == recipient {
-                        losses = losses.saturating_add(transfer.value.1);
-                    }
-                }
-                gains.saturating_sub(losses)
-            }))
+        let read = move |endpoint: Endpoint| async move {
+            let found = receipt(&endpoint, SOLID, hash).await?;
+            let transfers =
+                found.and_then(|found| found.token_transfers(&[job.payment.asset].into()));
+            Ok(transfers.map(|transfers| net_gain(&transfers, job.payment.recipient)))
         };
         Box::pin(self.account.endpoints.agreed(read))
     }
