@@ -26,6 +26,7 @@ pub use self::{
     endpoint::{Endpoint, IDENTITY_INTERVAL},
     error::{ErrorClass, RpcError, too_few},
     gate::Priority,
+    reply::Reply,
 };
 use crate::settings::RpcSettings;
 
@@ -104,6 +105,7 @@ impl Endpoints {
     }
 
     /// Returns the same endpoints, for calls of another priority.
+    #[must_use]
     pub fn with_priority(&self, priority: Priority) -> Self {
         Self {
             all: self.iter().map(|endpoint| endpoint.with_priority(priority)).collect(),

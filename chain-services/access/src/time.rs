@@ -29,6 +29,7 @@ impl MonotonicTime {
     }
 
     /// Returns a later time.
+    #[must_use]
     pub const fn plus_ms(self, duration_ms: u64) -> Self {
         Self(self.0.saturating_add(duration_ms))
     }

@@ -105,7 +105,8 @@ impl Database {
         &self,
         work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError> + Send + 'static,
     ) -> Result<T, JournalError> {
-        let (database, output) = (self.clone(), Arc::new(Mutex::new(None)));
+        let database = self.clone();
+        let output = Arc::new(Mutex::new(None));
         let slot = Arc::clone(&output);
         // With the closure's type and result hidden, tokio's task code is compiled once, not once
         // for each query.

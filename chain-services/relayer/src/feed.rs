@@ -123,6 +123,24 @@ impl TransferUpdate {
     }
 }
 
+/// Returns the transfers that are well-formed and match the policy.
+fn check_all(transfers: Vec<v1::TransferStatus>, cluster: &Cluster) -> Vec<TransferUpdate> {
+    let policy = cluster.policy();
+    let listed = transfers.len();
+    let check = |status| TransferUpdate::check(status, &policy, cluster.client.cluster_id());
+    let updates: Vec<_> = transfers.into_iter().filter_map(check).collect();
+
+    let count = listed.saturating_sub(updates.len());
+    if count > 0 {
+        tracing::warn!(
+            target: LOG_TARGET,
+            count,
+            "ignored transfers that are malformed or do not match the policy"
+        );
+    }
+    updates
+}
+
 /// The result of one poll.
 #[derive(Debug, Default)]
 pub(crate) struct PollResult {
@@ -177,7 +195,8 @@ impl Feed {
                     return page;
                 }
                 Err(error) => {
-                    if !std::mem::replace(&mut self.is_failing, true) {
+                    if !self.is_failing {
+                        self.is_failing = true;
                         tracing::warn!(
                             target: LOG_TARGET,
                             %error,
@@ -228,18 +247,7 @@ impl Feed {
             }
         }
 
-        let (policy, count) = (cluster.policy(), work.transfers.len());
-        let check = |status| TransferUpdate::check(status, &policy, cluster.client.cluster_id());
-        let updates: Vec<_> = work.transfers.into_iter().filter_map(check).collect();
-        if updates.len() < count {
-            let count = count.saturating_sub(updates.len());
-            tracing::warn!(
-                target: LOG_TARGET,
-                count,
-                "ignored transfers that are malformed or do not match the policy"
-            );
-        }
-
+        let updates = check_all(work.transfers, cluster);
         let updates = if was_full { self.defer_unstarted(updates) } else { updates };
         Ok(PollResult { updates, is_standby: false })
     }

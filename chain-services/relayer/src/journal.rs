@@ -106,9 +106,14 @@ impl Journal {
         attempts: Vec<SignedAttempt>,
     ) -> Result<(), JournalError> {
         let account = account.to_owned();
-        self.0.transact(move |tx| attempts.iter().try_for_each(|it| insert(tx, &account, it))).await
+        self.0
+            .transact(move |tx| {
+                attempts.iter().try_for_each(|attempt| insert(tx, &account, attempt))
+            })
+            .await
     }
 
+    /// Stores the signed transaction of each attempt, by its id.
     pub(crate) async fn store_signed(
         &self,
         signed: Vec<(Digest, Vec<u8>)>,
@@ -254,6 +259,7 @@ impl Journal {
     }
 }
 
+/// Returns whether each round of the attempt is new, or open with the same conflict key.
 fn is_consistent(tx: &Transaction<'_>, attempt: &Attempt) -> Result<bool, JournalError> {
     let mut select = tx.prepare_cached(
         "SELECT conflict_key = ?3 AND outcome IS NULL FROM rounds WHERE transfer = ?1 AND round = ?2",
@@ -292,9 +298,14 @@ fn insert(
         tx.prepare_cached("INSERT OR IGNORE INTO rounds VALUES (?1, ?2, ?3, ?4, NULL)")?;
     for claim in &attempt.payload.claims {
         let expires_ms = integer(claim.transfer.intent().expires_ms);
-        let (transfer, round) = (claim.transfer.digest(), claim.round());
-        bind.execute(params![transfer, round, claim.conflict_key, expires_ms])?;
+        bind.execute(params![
+            claim.transfer.digest(),
+            claim.round(),
+            claim.conflict_key,
+            expires_ms
+        ])?;
     }
+
     let mut add = tx.prepare_cached("INSERT OR IGNORE INTO attempts VALUES (?1, ?2, ?3, NULL)")?;
     add.execute(params![attempt.intent.digest(), account, attempt.intent.encode()])?;
     Ok(())

@@ -30,10 +30,7 @@ enum CoinState {
 }
 
 /// Reads the confirmed coins of all addresses in one scan of the UTXO set.
-pub(crate) async fn read(
-    endpoints: Endpoints,
-    addresses: &[Address],
-) -> Result<Snapshot, RpcError> {
+pub async fn read(endpoints: Endpoints, addresses: &[Address]) -> Result<Snapshot, RpcError> {
     let owners: Vec<(Address, ScriptBuf)> =
         addresses.iter().filter_map(|address| Some((*address, script_of(address)?))).collect();
     let scripts: Vec<&Script> = owners.iter().map(|(_, script)| script.as_script()).collect();
@@ -53,10 +50,7 @@ pub(crate) async fn read(
 
 /// Checks that each coin existed at the block: it was created by then, and is either still unspent
 /// or was spent in a later block.
-pub(crate) async fn compare(
-    endpoints: Endpoints,
-    snapshot: &Snapshot,
-) -> Result<Comparison, RpcError> {
+pub async fn compare(endpoints: Endpoints, snapshot: &Snapshot) -> Result<Comparison, RpcError> {
     let node = Node::new(endpoints.clone());
     let block = snapshot.block;
     let newest_block = node.tip().await?.height;

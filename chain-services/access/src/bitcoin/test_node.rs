@@ -3,6 +3,7 @@
     not(test),
     expect(
         clippy::unwrap_used,
+        clippy::panic,
         clippy::indexing_slicing,
         reason = "test support: a panic is a failed test"
     )

@@ -226,29 +226,14 @@ impl ChainReader {
     /// Runs a call without fees, so that it also works for an account without gas.
     pub(super) async fn simulate(&self, call: &Call, height: u64) -> Result<Simulation, RpcError> {
         let request = &request(Some(self.address), call);
-        let run = |endpoint: Endpoint| async move {
-            let mut client = EthClient::new(&endpoint);
-            if !call.input.is_empty() {
-                // Some tokens, such as USDT, return nothing.
-                let output = client.call(request, height).await?;
-                if !output.is_empty() && output.iter().all(|byte| *byte == 0) {
-                    return Ok(Simulation::Fails("the token returns false".to_owned()));
-                }
-            }
-            Ok(Simulation::Uses(client.estimate_gas(request, height).await?))
-        };
-
-        let ask = |endpoint| {
-            let running = run(endpoint);
-            async move {
-                match running.await {
-                    Err(RpcError::Rejected {
-                        class: ErrorClass::Reverted | ErrorClass::InsufficientFunds,
-                        message,
-                        ..
-                    }) => Ok(Simulation::Fails(message)),
-                    answer => answer,
-                }
+        let ask = |endpoint: Endpoint| async move {
+            match simulate_at(&endpoint, request, call, height).await {
+                Err(RpcError::Rejected {
+                    class: ErrorClass::Reverted | ErrorClass::InsufficientFunds,
+                    message,
+                    ..
+                }) => Ok(Simulation::Fails(message)),
+                answer => answer,
             }
         };
         self.endpoints.ranked(ask).await
@@ -395,6 +380,23 @@ pub(super) async fn transactions(
     let params = json!([BlockNumberOrTag::Number(height), true]);
     let block: Block = endpoint.call("eth_getBlockByNumber", params).await?;
     Ok(block.transactions.iter().filter_map(|json| serde_json::from_str(json.get()).ok()).collect())
+}
+
+async fn simulate_at(
+    endpoint: &Endpoint,
+    request: &TransactionRequest,
+    call: &Call,
+    height: u64,
+) -> Result<Simulation, RpcError> {
+    let mut client = EthClient::new(endpoint);
+    if !call.input.is_empty() {
+        // Some tokens, such as USDT, return nothing.
+        let output = client.call(request, height).await?;
+        if !output.is_empty() && output.iter().all(|byte| *byte == 0) {
+            return Ok(Simulation::Fails("the token returns false".to_owned()));
+        }
+    }
+    Ok(Simulation::Uses(client.estimate_gas(request, height).await?))
 }
 
 /// Calls a function that returns one number. Returns `None` if it returns anything else.

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Reads balances at the newest final block.
-pub(crate) async fn read(
+pub async fn read(
     endpoints: Endpoints,
     confirmations: Option<u64>,
     pairs: &[(Address, Asset)],
@@ -31,10 +31,7 @@ pub(crate) async fn read(
 }
 
 /// Compares the block's hash and the balances at that block.
-pub(crate) async fn compare(
-    endpoints: Endpoints,
-    snapshot: &Snapshot,
-) -> Result<Comparison, RpcError> {
+pub async fn compare(endpoints: Endpoints, snapshot: &Snapshot) -> Result<Comparison, RpcError> {
     let address = alloy_primitives::Address::ZERO;
     let reader = ChainReader { endpoints, address, confirmations: None };
     let block = snapshot.block;

@@ -117,6 +117,7 @@ impl Endpoint {
     }
 
     /// Returns the same endpoint, for calls of another priority.
+    #[must_use]
     pub fn with_priority(&self, priority: Priority) -> Self {
         Self { priority, ..self.clone() }
     }

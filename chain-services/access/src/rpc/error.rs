@@ -119,6 +119,7 @@ pub fn too_few(answers: usize, needed: usize, errors: Vec<RpcError>) -> RpcError
         let class = if is_agreed(class) { class } else { ErrorClass::Unavailable };
         return RpcError::Rejected { class, code, message, data };
     }
+
     let prevents_quorum = |class| count(class) >= needed.saturating_sub(answers).max(1);
     if prevents_quorum(ErrorClass::RateLimited) {
         RpcError::RateLimited(summary)

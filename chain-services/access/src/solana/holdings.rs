@@ -17,10 +17,7 @@ use crate::{
 };
 
 /// Reads finalized balances. The snapshot has the lowest slot at which any was read.
-pub(crate) async fn read(
-    endpoints: &Endpoints,
-    pairs: &[(Address, Asset)],
-) -> Result<Snapshot, RpcError> {
+pub async fn read(endpoints: &Endpoints, pairs: &[(Address, Asset)]) -> Result<Snapshot, RpcError> {
     let node = Node::new(endpoints.clone());
     let mut programs = BTreeMap::new();
     for address in mints_of(pairs) {
@@ -39,10 +36,7 @@ pub(crate) async fn read(
 }
 
 /// Checks that each current balance is at least the stated one.
-pub(crate) async fn compare(
-    endpoints: &Endpoints,
-    snapshot: &Snapshot,
-) -> Result<Comparison, RpcError> {
+pub async fn compare(endpoints: &Endpoints, snapshot: &Snapshot) -> Result<Comparison, RpcError> {
     let pairs: Vec<_> = snapshot.balances().map(|(address, asset, _)| (address, asset)).collect();
     let current = read(endpoints, &pairs).await?;
 

@@ -211,7 +211,6 @@ impl TronDriver {
     }
 
     /// Builds a job's transaction, and reserves its funds.
-
     async fn build(
         &self,
         job: &Job,

@@ -215,7 +215,7 @@ async fn a_failure_of_the_node_is_not_a_failed_simulation() {
         (Value::Null, false),
     ] {
         let driver = driver(move |_, _| json!({"result": result})).await;
-        let outcome = driver.node.simulate((driver.sender, driver.sender), &[]).await;
+        let outcome = driver.node.simulate(driver.sender, driver.sender, &[]).await;
         assert_eq!(outcome.is_ok(), is_failed_call, "{outcome:?}");
     }
 }

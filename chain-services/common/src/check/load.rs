@@ -57,13 +57,14 @@ mod tests {
             let mut rpc = RpcSettings::from_urls(&["https://rpc.example".to_owned()]).unwrap();
             rpc.endpoints[0].calls_per_second = None;
             let rate = rpc.endpoints[0].call_ceiling(chain);
-            let it = ChainSettings::with_defaults(chain, rpc);
-            let (relayer, watcher) = (of_relayer(&it), of_watcher(&it, Duration::from_secs(30)));
+            let settings = ChainSettings::with_defaults(chain, rpc);
+            let (relayer, watcher) =
+                (of_relayer(&settings), of_watcher(&settings, Duration::from_secs(30)));
             let row = format!(
                 "| `{chain}` | {:?} | {:?} | {rate} | {} | {relayer} | {watcher} |",
-                it.block_time.unwrap(),
-                it.poll_interval,
-                it.min_fee_rate,
+                settings.block_time.unwrap(),
+                settings.poll_interval,
+                settings.min_fee_rate,
             );
             assert!(page.contains(&row), "{row}");
             assert!(watcher * 4 < u64::from(rate) * SECONDS_PER_DAY, "{chain} cannot catch up");

@@ -147,7 +147,7 @@ impl Pass {
                     SweepOutcome::Submitted(sweep) => summary.sweeps.push(*sweep),
                     SweepOutcome::Skipped(reason) => summary.skip(reason, wallet, child),
                     SweepOutcome::Failed(error) => {
-                        summary.add_failure(&target.account(child), error)
+                        summary.add_failure(&target.account(child), error);
                     }
                 }
             }

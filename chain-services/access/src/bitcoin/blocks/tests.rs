@@ -1,4 +1,5 @@
 use ::bitcoin::{Txid, hashes::Hash as _};
+use quorate_policy::{amount::Amount, chain::Asset};
 use quorate_proto::books::SignedAmount;
 
 use super::*;

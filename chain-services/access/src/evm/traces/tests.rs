@@ -60,7 +60,7 @@ async fn both_trace_formats_and_the_changes_explain_a_real_balance() {
 
     let traces = TraceReader::new(anvil.endpoint.clone());
     let paused = Some((Instant::now(), UNSUPPORTED_PAUSE));
-    traces.states().insert(Source::NestedCalls, SourceState { failures: 0, paused });
+    traces.states.lock().insert(Source::NestedCalls, SourceState { failures: 0, paused });
     let mut flat = traces.inner_transfers(height, &hash, directory).await.unwrap().unwrap();
     flat.sort();
     assert_eq!(flat, inner);
