@@ -1,8 +1,5 @@
 //! Transfers and directories for unit tests.
-#![cfg_attr(
-    not(test),
-    expect(clippy::expect_used, reason = "test support: a panic is a failed test")
-)]
+#![expect(clippy::expect_used, reason = "a panic is a failed test")]
 #![expect(missing_docs, clippy::missing_panics_doc, reason = "test support")]
 
 use std::sync::Arc;

@@ -1,8 +1,5 @@
 //! Accounts and jobs on a loopback endpoint whose answers a test scripts.
-#![cfg_attr(
-    not(test),
-    expect(clippy::expect_used, clippy::indexing_slicing, reason = "a panic is a failed test")
-)]
+#![expect(clippy::expect_used, clippy::indexing_slicing, reason = "a panic is a failed test")]
 #![expect(missing_docs, clippy::missing_panics_doc, reason = "test support")]
 
 use std::{convert::Infallible, sync::Arc, time::Duration};

@@ -1,12 +1,9 @@
 //! A node for unit tests. It has real blocks, checks no rules, and counts its calls.
-#![cfg_attr(
-    not(test),
-    expect(
-        clippy::unwrap_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "test support: a panic is a failed test"
-    )
+#![expect(
+    clippy::unwrap_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a panic is a failed test"
 )]
 #![expect(missing_docs, clippy::missing_panics_doc, reason = "test support")]
 
