@@ -1,90 +1,14 @@
-//! Transfers, attempts and directories for unit tests.
-#![cfg_attr(not(test), expect(clippy::expect_used, reason = "a panic is a failed test"))]
+//! Transfers and attempts for unit tests.
 
-use std::sync::Arc;
+use quorate_chain_access::fixtures::signed;
+pub(crate) use quorate_chain_access::fixtures::{EXPIRES_MS, payment, transfer};
+use quorate_policy::payload::{Attempt, Claim, RoundEnd};
 
-use ed25519_dalek::SigningKey;
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Chain},
-    document::Document,
-    intent::{Intent, SignedIntent},
-    payload::{Attempt, Claim, RoundEnd, TransferIntent},
-};
-
-use crate::{
-    chains::{directory::Directory, driver::Account},
-    programs::journal::SignedAttempt,
-};
-
-pub(crate) const EXPIRES_MS: u64 = 1_000_000;
-
-pub(crate) fn payment(asset: Asset) -> TransferIntent {
-    TransferIntent {
-        asset,
-        amount: Amount::from_u64(25),
-        stated_amount: String::new(),
-        recipient: Address::Ethereum([0xee; 20]),
-        memo: String::new(),
-        fee_cap: None,
-        authorization: Vec::new(),
-    }
-}
-
-fn signed(raw_tx: Vec<u8>) -> SignedIntent {
-    let intent = Intent {
-        cluster_id: "c-01".to_owned(),
-        key_id: [1; 32],
-        wallet: "hot".to_owned(),
-        chain: "ethereum:1".to_owned(),
-        raw_tx,
-        initiator: "backend".to_owned(),
-        idempotency_key: "key".to_owned(),
-        created_ms: 1,
-        expires_ms: EXPIRES_MS,
-        note: String::new(),
-    };
-    SignedIntent::sign(intent, &SigningKey::from_bytes(&[2; 32])).expect("a valid intent")
-}
-
-pub(crate) fn transfer() -> SignedIntent {
-    signed(payment(Asset::Native).encode())
-}
+use crate::journal::SignedAttempt;
 
 /// Returns an attempt of [`transfer`] whose conflict key repeats this byte.
 pub(crate) fn attempt(ended: Vec<RoundEnd>, key: u8) -> SignedAttempt {
     let claims = vec![Claim { transfer: transfer(), conflict_key: [key; 32], ended }];
     let payload = Attempt { transaction: vec![2, key], number: 0, claims };
     SignedAttempt { intent: signed(payload.encode()), payload }
-}
-
-/// Returns a directory that watches these addresses, each with its wallet selector.
-#[cfg(test)]
-pub(crate) fn directory_of(
-    chain: &str,
-    accounts: &[(Address, &str)],
-    tokens: &[Asset],
-) -> Directory {
-    watching(Chain::parse(chain).expect("a chain"), accounts, tokens)
-}
-
-/// Returns a directory that watches one account.
-pub(crate) fn directory(account: &Account, tokens: &[Asset]) -> Directory {
-    let address = Address::parse(&account.wallet.address).expect("an address");
-    watching(account.chain, &[(address, &account.wallet.id)], tokens)
-}
-
-fn watching(chain: Chain, accounts: &[(Address, &str)], tokens: &[Asset]) -> Directory {
-    let policy = Document::parse(include_bytes!("../../../examples/policies/tiers.toml"));
-    Directory {
-        chain,
-        quorum: 1,
-        accounts: Arc::new(
-            accounts.iter().map(|(it, selector)| (*it, (*selector).into())).collect(),
-        ),
-        tokens: tokens.iter().copied().collect(),
-        last_scan: 0,
-        policy: Arc::new(policy.expect("a policy")),
-        blocked: Arc::default(),
-    }
 }

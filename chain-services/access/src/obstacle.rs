@@ -1,0 +1,65 @@
+//! The reason that a driver cannot build an attempt.
+
+use quorate_policy::{amount::Amount, chain::Asset};
+
+use crate::{
+    driver::{Blocked, Job, Plan, Problem},
+    rpc::RpcError,
+};
+
+/// A problem that blocks one or more jobs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Obstacle {
+    pub(crate) problem: Problem,
+    /// The cause and the next step.
+    pub(crate) detail: String,
+}
+
+impl Obstacle {
+    /// Returns the obstacle of a job that must wait for one that is on hold.
+    pub(crate) fn behind_relearnt(held: &Job) -> Self {
+        let id = hex::encode(held.id);
+        let detail =
+            format!("it waits for transfer {id}; follow that one's next step, or cancel it");
+        Self::new(Problem::BehindRelearnt, detail)
+    }
+
+    pub(crate) fn new(problem: Problem, detail: impl Into<String>) -> Self {
+        Self { problem, detail: detail.into() }
+    }
+
+    /// Lists the job as blocked.
+    pub(crate) fn report(&self, job: &Job, plan: &mut Plan) {
+        plan.blocked.push(Blocked {
+            id: job.id,
+            problem: self.problem,
+            detail: self.detail.clone(),
+        });
+    }
+
+    pub(crate) fn report_all<'a>(&self, jobs: impl IntoIterator<Item = &'a Job>, plan: &mut Plan) {
+        for job in jobs {
+            self.report(job, plan);
+        }
+    }
+
+    /// Lists the job as blocked, on a chain where only token transfers get a top-up.
+    pub(crate) fn report_for_token_top_up(&self, job: &Job, plan: &mut Plan) {
+        self.report(job, plan);
+        if self.problem == Problem::NoGas && job.payment.asset != Asset::Native {
+            plan.unfunded.push(job.id);
+        }
+    }
+}
+
+impl From<RpcError> for Obstacle {
+    fn from(error: RpcError) -> Self {
+        let problem = Problem::of_rpc_error(&error);
+        Self::new(problem, format!("check the relayer's RPC endpoints: {error}"))
+    }
+}
+
+/// Converts an amount for a chain with 64-bit balances. No account can afford a larger one.
+pub(crate) fn saturating_u64(amount: Amount) -> u64 {
+    amount.to_u64().unwrap_or(u64::MAX)
+}

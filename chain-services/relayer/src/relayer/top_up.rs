@@ -1,0 +1,246 @@
+//! Sends gas from a wallet's main address to a deposit address, as an ordinary transfer.
+//!
+//! Such a transfer is a *top-up*. It is *outpriced* if fees have risen above its fee cap and a new
+//! top-up could have a higher cap.
+
+use std::sync::Arc;
+
+use quorate_chain_access::{
+    configured::Chains,
+    driver::{Digest, Problem},
+    time::now_ms,
+};
+use quorate_chain_common::cluster::Cluster;
+use quorate_client::{
+    Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus,
+    transfer::quotes::{Quote, default_fee_cap, policy_wallet, recent_quote},
+};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    document::{Document, relayer::relayer_of},
+    initiator::InitiatorKey,
+    wallet_selector::WalletSelector,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::top_up";
+
+/// The most paid or outpriced top-ups for one transfer. More than one is needed only if fees rise,
+/// or if the chain charges a fee that the relayer does not know.
+const MAX_PAID: usize = 4;
+/// The most top-ups for one transfer, including those that ended unpaid.
+const MAX_TOP_UPS: u8 = 16;
+/// The pause after the first top-up that ended unpaid. It doubles with each.
+const FIRST_PAUSE_MS: u64 = 60_000;
+
+/// The machine that initiates top-ups. A rule of the policy limits what it can send.
+pub(crate) struct GasStation {
+    pub(crate) initiator: String,
+    pub(crate) key: Box<dyn InitiatorKey>,
+    pub(crate) chains: Arc<Chains>,
+}
+
+/// The state of the top-ups for one transfer.
+#[derive(Debug)]
+pub(crate) enum TopUp {
+    Submitted,
+    Pending,
+    /// None can be made, for this reason.
+    Unavailable(String),
+}
+
+/// A top-up that is no longer waited for.
+#[derive(Clone, Copy)]
+struct EndedTopUp {
+    /// Whether it was paid, was outpriced or lost its nonce. The next top-up then follows at once,
+    /// and this one counts towards [`MAX_PAID`].
+    has_no_pause: bool,
+    ended_ms: u64,
+}
+
+impl GasStation {
+    /// Submits a top-up for the transfer that lacks gas, unless one is still open. The idempotency
+    /// keys follow from that transfer's id, so a restart or a second instance adds none.
+    pub(crate) async fn top_up(
+        &self,
+        cluster: &Cluster,
+        account: &str,
+        transfer: Digest,
+        amount: Amount,
+    ) -> Result<TopUp, Error> {
+        let Ok(WalletSelector { wallet, child: Some(child), .. }) = WalletSelector::parse(account)
+        else {
+            return Ok(TopUp::Unavailable("only deposit addresses are topped up".to_owned()));
+        };
+
+        let client = &cluster.client;
+        let policy = cluster.policy();
+        let is_outpriced = |status: &TransferStatus| {
+            let cap = Amount::parse(&status.fee_cap);
+            has_problem(status, Problem::FeeAboveCap)
+                && cap.is_ok_and(|cap| can_raise_cap(&policy, wallet, cap))
+        };
+
+        let mut earlier = Vec::new();
+        let mut last = String::new();
+        // Top-ups are numbered. Walk past those that have ended, to one that is open or to the
+        // first unused number, for which the lookup fails with `Fix::Unknown`.
+        for number in 0..MAX_TOP_UPS {
+            let key = format!("gas:{}:{number}", hex::encode(transfer));
+            match client.transfer_by_key(&self.initiator, &key).await {
+                // Its nonce was cancelled, and a final block shows that.
+                Ok(status) if status.state == TransferState::Unknown && has_lost_nonce(&status) => {
+                    earlier.push(EndedTopUp { has_no_pause: true, ended_ms: status.updated_ms });
+                    last = status.detail;
+                }
+                Ok(status) if is_over(status.state, &status.transaction_hash) => {
+                    let has_no_pause = status.state == TransferState::Final
+                        || is_outpriced(&status)
+                        || has_lost_nonce(&status);
+                    earlier.push(EndedTopUp { has_no_pause, ended_ms: status.updated_ms });
+                    last = status.detail;
+                }
+                // A restored coordinator holds this top-up until it is submitted again. The
+                // transfer still lacks gas, so it is still wanted.
+                Ok(status) if status.awaits_repetition() => {
+                    client.submit_transfer(&Prepared::from_bytes(&status.signed_intent)?).await?;
+                    return Ok(TopUp::Pending);
+                }
+                // The main address's worker cancels it, if it can.
+                Ok(status) if is_outpriced(&status) => return Ok(TopUp::Pending),
+                Ok(status) => {
+                    let needs_help = status
+                        .problem
+                        .as_deref()
+                        .is_some_and(|problem| !is_delay(problem))
+                        || matches!(status.state, TransferState::Waiting | TransferState::Unknown);
+                    return Ok(if needs_help {
+                        TopUp::Unavailable(status.detail)
+                    } else {
+                        TopUp::Pending
+                    });
+                }
+                Err(Error::Fix(Fix::Unknown { .. })) if is_due(&earlier, now_ms()) => {
+                    let selector = format!("{wallet}/to/{child}");
+                    let amount = format!("{amount} base units of native");
+                    let mut request = Transfer::new(selector, amount, "", key, &self.initiator);
+                    request.note = format!("Gas for transfer {}", hex::encode(transfer));
+                    if let Some(quote) = self.quote(client, wallet, account).await {
+                        request.fee_cap = quote
+                            .fee_cap(policy_wallet(&policy, wallet)?, margin(&policy, wallet))
+                            .to_string();
+                    }
+                    let status = client.send_transfer(&request, &*self.key).await?;
+                    return Ok(match status.state {
+                        TransferState::Void | TransferState::Unknown => {
+                            TopUp::Unavailable(status.detail)
+                        }
+                        _ => TopUp::Submitted,
+                    });
+                }
+                Err(Error::Fix(Fix::Unknown { .. })) => break,
+                Err(error) => return Err(error),
+            }
+        }
+
+        Ok(TopUp::Unavailable(format!("{} were made; the last: {last}", earlier.len())))
+    }
+
+    /// Returns the main address's quote, with the fee for paying this deposit address.
+    async fn quote(&self, client: &Client, wallet: &str, account: &str) -> Option<Quote> {
+        let quote = recent_quote(client, wallet, Asset::Native).await?;
+        let mut recipient = self.chains.open(client, account).await.ok()?;
+        let fee = recipient.driver.top_up_fee().await.ok()?;
+        Some(Quote { fee: fee.unwrap_or(quote.fee), ..quote })
+    }
+
+    /// Cancels a top-up. The caller repeats that for as long as the top-up is open.
+    pub(crate) async fn cancel(&self, client: &Client, id: Digest) {
+        let id = RequestId::from_bytes(id);
+        match client.cancel_transfer(id, &self.initiator, &*self.key).await {
+            // `Conflict` is success too: a signed top-up gets no more attempts, but can still be
+            // paid.
+            Ok(_) | Err(Error::Fix(Fix::Conflict { .. })) => {
+                tracing::info!(target: LOG_TARGET, transfer = %id, "cancelled a top-up whose fee cap is too low");
+            }
+            Err(error) => {
+                tracing::warn!(target: LOG_TARGET, transfer = %id, %error, "failed to cancel a top-up; retrying");
+            }
+        }
+    }
+}
+
+/// Returns the factor by which a top-up's fee cap exceeds that of a sweep. Without cancellations,
+/// an outpriced top-up holds up the main address until fees fall, so that must be rare.
+fn margin(policy: &Document, wallet: &str) -> usize {
+    if relayer_of(policy, wallet).is_some_and(|relayer| relayer.cancellations.is_some()) {
+        1
+    } else {
+        10
+    }
+}
+
+/// Returns whether a new top-up of a wallet could have a higher fee cap than this one.
+pub(crate) fn can_raise_cap(policy: &Document, wallet: &str, fee_cap: Amount) -> bool {
+    policy_wallet(policy, wallet).is_ok_and(|wallet| fee_cap < default_fee_cap(wallet))
+}
+
+fn has_problem(status: &TransferStatus, problem: Problem) -> bool {
+    status.problem.as_deref() == Some(problem.as_str())
+}
+
+fn has_lost_nonce(status: &TransferStatus) -> bool {
+    has_problem(status, Problem::Cancelled) || has_problem(status, Problem::ConflictKeyUsed)
+}
+
+/// Returns whether a top-up's problem is the chain's or an endpoint's, and so is no failure.
+fn is_delay(problem: &str) -> bool {
+    [
+        Problem::RateLimited,
+        Problem::ChainStalled,
+        Problem::Queued,
+        Problem::Rejected,
+        Problem::RpcUnavailable,
+        Problem::RpcDisagree,
+    ]
+    .map(Problem::as_str)
+    .contains(&problem)
+}
+
+/// Returns whether a top-up is no longer waited for. A denied one stays `unknown` until enough nodes
+/// have closed it. Top-ups stay within the wallet, so the next one needs no proof of that.
+fn is_over(state: TransferState, transaction_hash: &str) -> bool {
+    state.has_ended() || (state == TransferState::Unknown && transaction_hash.is_empty())
+}
+
+/// Returns whether another top-up may follow these. A limit that denies a top-up has quota again
+/// later, so unpaid ones are spread out.
+fn is_due(earlier: &[EndedTopUp], now_ms: u64) -> bool {
+    let paid = earlier.iter().filter(|top_up| top_up.has_no_pause).count();
+    let pause_ms = (paid..earlier.len()).skip(1).fold(FIRST_PAUSE_MS, |ms, _| ms.saturating_mul(2));
+    paid < MAX_PAID
+        && earlier.last().is_none_or(|last| {
+            last.has_no_pause || now_ms >= last.ended_ms.saturating_add(pause_ms)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_top_up_is_waited_for_only_if_it_is_signed() {
+        assert!(is_over(TransferState::Unknown, "") && !is_over(TransferState::Unknown, "0x01"));
+        assert!(!is_over(TransferState::Waiting, ""));
+    }
+
+    #[test]
+    fn denied_top_ups_are_spread_out_and_paid_ones_are_bounded() {
+        let paid = EndedTopUp { has_no_pause: true, ended_ms: 0 };
+        let denied = EndedTopUp { has_no_pause: false, ended_ms: 0 };
+
+        assert!(is_due(&[], 0) && is_due(&[paid; 3], 0) && !is_due(&[paid; 4], u64::MAX));
+        assert!(!is_due(&[denied], 59_999) && is_due(&[denied], 60_000));
+        assert!(!is_due(&[denied; 5], 15 * 60_000) && is_due(&[denied; 5], 16 * 60_000));
+    }
+}

@@ -1,0 +1,151 @@
+//! One round of a transfer, and its pauses after refusals.
+//!
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! *conflict key*, such as a nonce, so that the chain confirms at most one. A *refusal* is the
+//! cluster's answer to an attempt that it does not sign. The *journal* is the relayer's database.
+//!
+//! If all its attempts are refused, the relayer asks the nodes for *non-signing commitments*, which
+//! end the round and free its conflict key. A transfer has only a few rounds.
+
+use quorate_chain_access::{
+    driver::{Digest, Progress},
+    rpc::RpcError,
+    time::MonotonicTime,
+};
+use quorate_chain_common::cluster::RefusalKind;
+use quorate_proto::v1;
+
+/// The most attempts of one round that are kept, including refused ones.
+pub(super) const MAX_ATTEMPTS: usize = 128;
+
+/// The longest pause after refusals, in milliseconds.
+const MAX_PAUSE_MS: u64 = 600_000;
+
+/// The number of a round's attempts from which the pauses after denials grow beyond that.
+const SLOW_FROM_ATTEMPTS: usize = 32;
+
+/// The number of further attempts after which those pauses double.
+const ATTEMPTS_PER_DOUBLING: usize = 8;
+
+/// The time for which attempts that fail to be signed are repeated in the same round.
+const REPEAT_MS: u64 = 60_000;
+
+/// The id of a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RoundId {
+    pub(super) transfer: Digest,
+    pub(super) number: u8,
+}
+
+/// A round that is in the journal.
+#[derive(Debug)]
+pub(super) struct Round {
+    /// The conflict key that the journal has for this round.
+    pub(super) conflict_key: Digest,
+    /// The round's last report; `None` while the round is open.
+    pub(super) outcome: Option<v1::ChainReport>,
+    /// The ids of its attempts, oldest first.
+    pub(super) attempts: Vec<Digest>,
+    pub(super) progress: Progress,
+    /// The number of refusals since the last signature.
+    refusals: u32,
+    /// The time before which no attempt is made.
+    pub(super) resume_at: MonotonicTime,
+    pub(super) commitments: CommitmentRequest,
+    /// Whether the nodes have refused to commit, and then refused another attempt. They are
+    /// reachable, so they will neither sign this round nor end it.
+    pub(super) is_refused_again: bool,
+    /// Whether a limit has denied its last attempt.
+    pub(super) is_limited: bool,
+    pub(super) delivery: Delivery,
+}
+
+/// The state of the request for the nodes' non-signing commitments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CommitmentRequest {
+    /// They may be requested from this time.
+    DueAt(MonotonicTime),
+    Requested,
+    /// The coordinator says that the round or its transfer has ended.
+    Granted,
+    /// The nodes have not committed, and may have signed.
+    Refused,
+}
+
+/// The result of broadcasting a round's attempts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Delivery {
+    NotSent,
+    Sent,
+    Failed(RpcError),
+}
+
+impl Round {
+    pub(super) const fn new(conflict_key: Digest) -> Self {
+        Self {
+            conflict_key,
+            outcome: None,
+            attempts: Vec::new(),
+            progress: Progress::Pending,
+            refusals: 0,
+            resume_at: MonotonicTime::START,
+            commitments: CommitmentRequest::DueAt(MonotonicTime::START),
+            is_refused_again: false,
+            is_limited: false,
+            delivery: Delivery::NotSent,
+        }
+    }
+
+    pub(super) const fn is_open(&self) -> bool {
+        self.outcome.is_none()
+    }
+
+    /// Returns whether the nodes are asked to end the round, or have done so. They would refuse
+    /// another attempt.
+    pub(super) const fn is_ending(&self) -> bool {
+        matches!(self.commitments, CommitmentRequest::Requested | CommitmentRequest::Granted)
+    }
+
+    pub(super) const fn on_signed(&mut self) {
+        self.refusals = 0;
+        self.is_limited = false;
+        self.resume_at = MonotonicTime::START;
+    }
+
+    /// Returns the factor of the pause after a denial. A limit can deny a fee bump for days, and the
+    /// round must still have attempts left when the limit has room again.
+    fn slowdown(&self) -> u64 {
+        let doublings =
+            self.attempts.len().saturating_sub(SLOW_FROM_ATTEMPTS) / ATTEMPTS_PER_DOUBLING;
+        2_u64.saturating_pow(u32::try_from(doublings).unwrap_or(u32::MAX))
+    }
+
+    /// Pauses the round after a refusal, and sets the time from which the nodes are asked to end
+    /// it.
+    pub(super) fn on_refusal(&mut self, kind: RefusalKind, now: MonotonicTime) {
+        self.refusals = self.refusals.saturating_add(1);
+        self.is_refused_again = self.commitments == CommitmentRequest::Refused;
+
+        // `Unavailable` comes only after minutes of retries, so its pause does not grow. A longer
+        // one would outlast the outage.
+        let refusals = if kind == RefusalKind::Unavailable { 1 } else { self.refusals };
+        let factor = if kind == RefusalKind::Denied { self.slowdown() } else { 1 };
+        self.resume_at = now.plus_ms(pause_ms(refusals).saturating_mul(factor));
+
+        let CommitmentRequest::DueAt(due_at) = &mut self.commitments else { return };
+        match kind {
+            // Repeating the attempt would not help.
+            RefusalKind::Conflict | RefusalKind::Denied => *due_at = now,
+            // The failure may be temporary, so the round is kept for a while after the first one.
+            RefusalKind::Failed | RefusalKind::Unavailable if self.refusals == 1 => {
+                *due_at = now.plus_ms(REPEAT_MS);
+            }
+            RefusalKind::Failed | RefusalKind::Unavailable => {}
+        }
+    }
+}
+
+/// Returns the pause after this many refusals: one second, doubled each time.
+pub(super) fn pause_ms(refusals: u32) -> u64 {
+    500_u64.saturating_mul(2_u64.saturating_pow(refusals)).min(MAX_PAUSE_MS)
+}

@@ -1,0 +1,157 @@
+//! Tells the coordinator and the metrics the state of one sending address's transfers.
+//!
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. An
+//! *obstacle* is the problem that keeps a job from being mined. A *top-up* is a transfer of gas to
+//! a deposit address.
+
+use std::collections::HashMap;
+
+use quorate_chain_access::{
+    driver::{Blocked, Digest, Job, Problem, Progress},
+    time::{now_ms, to_ms},
+};
+use quorate_chain_common::metrics::AccountLoad;
+use quorate_proto::v1;
+
+use super::{
+    LOG_TARGET, TOLERATED_FAILURES, Worker, admission::MAX_ACTIVE_ADDRESSES,
+    funding::funded_account, report,
+};
+
+/// A job, and the problem that blocks it.
+pub(super) struct JobStatus {
+    pub(super) job: Job,
+    /// A job that waits for a top-up has `NoGas` here, unlike in its report.
+    pub(super) problem: Option<Problem>,
+}
+
+impl Worker {
+    /// Returns the height at which the chain has stalled, if a job waits for a block.
+    pub(super) async fn stalled_at(&mut self, jobs: &[Job]) -> Option<u64> {
+        if !jobs.iter().any(|job| self.awaits_block(job)) {
+            return None;
+        }
+
+        let tracker = &self.open.account.tracker;
+        let height = tracker.height().await.ok()?;
+        if tracker.status().is_stalled { Some(height) } else { None }
+    }
+
+    /// Returns whether a job was broadcast so long ago that a block should have followed. Only that
+    /// shows a stall, because some chains make no blocks while idle.
+    fn awaits_block(&self, job: &Job) -> bool {
+        let stall_after_ms = to_ms(self.open.factory.head.stall_after);
+        let before_ms = now_ms().saturating_sub(stall_after_ms);
+        let has_old_attempt = job
+            .attempts
+            .iter()
+            .any(|attempt| attempt.is_accepted && attempt.created_ms <= before_ms);
+        job.progress == Progress::Pending && has_old_attempt
+    }
+
+    /// Returns the reason that a job waits although nothing blocks the job itself.
+    fn wait_reason(&self, job: &Job, stalled_at: Option<u64>) -> Option<Blocked> {
+        if self.is_queued(job) {
+            let detail =
+                format!("{MAX_ACTIVE_ADDRESSES} deposit addresses are sending; this one follows");
+            return Some(Blocked { id: job.id, problem: Problem::Queued, detail });
+        }
+
+        if let Some(height) = stalled_at
+            && self.awaits_block(job)
+        {
+            let detail = format!("no block after {height}; compare the endpoints with an explorer");
+            return Some(Blocked { id: job.id, problem: Problem::ChainStalled, detail });
+        }
+        None
+    }
+
+    /// Queues every report that the coordinator lacks, acts on the jobs' problems, and updates the
+    /// metrics.
+    pub(super) fn report(&mut self, jobs: Vec<Job>, stalled_at: Option<u64>) {
+        self.report_outcomes();
+
+        let blocked: HashMap<Digest, Blocked> =
+            self.blocked.iter().map(|blocked| (blocked.id, blocked.clone())).collect();
+        let mut load = AccountLoad { open: jobs.len(), ..AccountLoad::default() };
+        let mut statuses = Vec::new();
+        for job in jobs {
+            let Some(transfer) = self.state.transfers.get(&job.id) else { continue };
+            let delivery = transfer.delivery(job.round);
+            let mut obstacle = report::obstacle(&job, delivery, blocked.get(&job.id));
+            if transfer.is_limited(job.round) {
+                obstacle = report::under_limit(&job, obstacle);
+            }
+            let obstacle = obstacle.or_else(|| self.wait_reason(&job, stalled_at));
+            let problem = obstacle.as_ref().map(|obstacle| obstacle.problem);
+
+            // A lack of gas is shown as the state of its top-up.
+            let shown = obstacle.map(|obstacle| self.funding.describe(obstacle));
+            if let Some(shown) = &shown {
+                let count = load.blocked.entry(shown.problem).or_default();
+                *count = count.saturating_add(1);
+            }
+            if let Some(report) = report::open(&job, delivery, shown.as_ref(), transfer.state)
+                && self.should_send(&report, transfer.reported.as_ref())
+            {
+                self.report_open_round(&job, report);
+            }
+
+            statuses.push(JobStatus { job, problem });
+        }
+
+        self.cancel_outpriced_top_ups(&statuses);
+        self.release_unused_permit(&statuses);
+        self.relayer.cluster.metrics.set_load(&self.name, Some(load));
+    }
+
+    /// Queues the outcomes of closed rounds that the coordinator lacks.
+    fn report_outcomes(&mut self) {
+        for transfer in self.state.transfers.values_mut() {
+            let Some(outcome) = transfer.outcome().cloned() else { continue };
+            if report::is_news(&outcome, transfer.reported.as_ref()) {
+                transfer.reported = Some(outcome.clone());
+                self.relayer.reports.add_transfer(outcome);
+            }
+        }
+    }
+
+    /// Returns whether to send the report of an open round. `last` is the coordinator's.
+    fn should_send(&self, report: &v1::ChainReport, last: Option<&v1::ChainReport>) -> bool {
+        // The first few failed reads of the chain are not reported, and neither is anything else
+        // meanwhile: after a restart, the round's progress is unknown until a read succeeds.
+        let is_failure_tolerated = (1..TOLERATED_FAILURES).contains(&self.failures);
+        if is_failure_tolerated {
+            return false;
+        }
+
+        // A change of wording is usually no news, but only the wording says why a top-up has
+        // failed.
+        let is_reworded = last.is_some_and(|last| last.detail != report.detail);
+        report::is_news(report, last) || (is_reworded && self.funding.is_needed())
+    }
+
+    /// Queues a report, and logs it if the transfer is blocked.
+    fn report_open_round(&mut self, job: &Job, report: v1::ChainReport) {
+        let is_blocked = !report.problem.is_empty() && report.problem != Problem::Queued.as_str();
+        if is_blocked {
+            // If this is a top-up, the deposit address that waits for it must learn of the problem.
+            if let Some(account) = funded_account(job) {
+                self.relayer.send_top_up_news(&account);
+            }
+            tracing::warn!(
+                target: LOG_TARGET,
+                transfer = hex::encode(job.id),
+                problem = report.problem,
+                detail = report.detail,
+                "transfer blocked"
+            );
+        }
+
+        if let Some(transfer) = self.state.transfers.get_mut(&job.id) {
+            transfer.reported = Some(report.clone());
+        }
+        self.relayer.reports.add_transfer(report);
+    }
+}

@@ -1,0 +1,190 @@
+//! Checks in the nodes' signed logs that they released their shares of an outflow's request.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{StreamExt as _, stream};
+use quorate_audit::{IndexedEntry, Kind, Party, Proof};
+use quorate_chain_access::{
+    driver::Digest,
+    time::{now_ms, steady_ms, to_ms},
+};
+use quorate_client::{Error, Fix, RequestId};
+use quorate_policy::{cluster::ClusterFile, evaluate::MAX_SKEW_MS};
+use quorate_proto::{convert::OLDEST_ENTRY, v1};
+
+use super::{
+    StepError, Task, Wait, Watcher, requests,
+    store::{
+        MovementState, Tx,
+        outflows::{self, Finding, Outflow},
+        request_index,
+    },
+    trust,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::watcher::verification";
+
+const CONCURRENT_PROOFS: usize = 8;
+
+/// The nodes' evidence about a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Evidence {
+    /// As many nodes as the threshold have logged a share, so at least one of them is honest.
+    /// It holds the earliest time among them, which one dishonest node cannot advance.
+    Signed(u64),
+    /// The nodes that the cluster file lacks could complete the threshold. This is one of them.
+    UnknownSigner(u32),
+    /// The nodes that did not answer could complete the threshold.
+    Incomplete,
+    /// With the nodes whose logs start after the request, they could.
+    Lost,
+    Absent,
+}
+
+/// Returns the time of each node's first valid entry that passes a test. `cluster` holds only the
+/// nodes that count.
+fn entry_times(
+    cluster: &ClusterFile,
+    answer: &v1::RequestProof,
+    is_wanted: impl Fn(&IndexedEntry) -> bool,
+) -> BTreeMap<u16, u64> {
+    let trust = trust(cluster);
+    let time = |text: &String| {
+        let proven = text.parse::<Proof>().ok()?.verify(&trust).ok()?;
+        match proven.origin.party() {
+            Party::Node(node) if is_wanted(&proven.record) => {
+                Some((node, proven.record.entry.at_ms))
+            }
+            _ => None,
+        }
+    };
+    answer.logs.iter().filter_map(|log| log.proofs.iter().find_map(time)).collect()
+}
+
+/// Weighs the proofs. The logs of the nodes in `younger` start after the request.
+fn weigh(
+    cluster: &ClusterFile,
+    request: &Digest,
+    answer: &v1::RequestProof,
+    younger: &BTreeSet<u32>,
+) -> Evidence {
+    let is_share = |it: &IndexedEntry| {
+        it.entry.kind == Kind::SHARE && it.entry.request.as_ref() == Some(request)
+    };
+    let signers = entry_times(cluster, answer, is_share);
+    let threshold = usize::from(cluster.threshold);
+    if signers.len() >= threshold {
+        return Evidence::Signed(signers.into_values().min().unwrap_or_default());
+    }
+
+    // The watcher's cluster file may lack nodes that were enrolled later.
+    let is_unknown = |node: &u32| {
+        *node != 0 && !cluster.nodes.iter().any(|known| u32::from(known.index) == *node)
+    };
+    let unknown = answer.logs.iter().filter(|log| !log.proofs.is_empty()).map(|log| log.node);
+    let mut possible = BTreeSet::from_iter(signers.into_keys().map(u32::from));
+    let unknown = BTreeSet::from_iter(unknown.filter(is_unknown));
+    possible.extend(&unknown);
+    if let Some(node) = unknown.last()
+        && possible.len() >= threshold
+    {
+        return Evidence::UnknownSigner(*node);
+    }
+
+    possible.extend(&answer.silent);
+    if possible.len() >= threshold {
+        Evidence::Incomplete
+    } else if possible.union(younger).count() >= threshold {
+        Evidence::Lost
+    } else {
+        Evidence::Absent
+    }
+}
+
+/// Fetches the logs' entries about a request, of which there may be none.
+async fn fetch(watcher: &Watcher, request: Digest) -> Result<v1::RequestProof, Error> {
+    match watcher.cluster.client.prove_request(RequestId::from_bytes(request)).await {
+        Err(Error::Fix(Fix::Unknown { .. })) => Ok(v1::RequestProof::default()),
+        answer => answer,
+    }
+}
+
+/// Collects the evidence about a request of this time. A log that was archived or started anew since
+/// then is no evidence that its node did not sign.
+async fn collect(
+    watcher: &Watcher,
+    cluster: &ClusterFile,
+    (request, created_ms): (Digest, u64),
+) -> Result<Evidence, Error> {
+    let answer = fetch(watcher, request).await?;
+    let evidence = weigh(cluster, &request, &answer, &BTreeSet::new());
+    if evidence != Evidence::Absent {
+        return Ok(evidence);
+    }
+
+    let oldest = fetch(watcher, OLDEST_ENTRY).await?;
+    // An archive can end right after a share whose initiator's clock was ahead.
+    let margin_ms = |first: &IndexedEntry| if first.index > 0 { MAX_SKEW_MS } else { 0 };
+    let is_younger = |it: &IndexedEntry| it.entry.at_ms.saturating_add(margin_ms(it)) >= created_ms;
+    let younger = entry_times(cluster, &oldest, is_younger);
+    let younger = younger.into_keys().map(u32::from).collect();
+    let answer = v1::RequestProof { silent: [answer.silent, oldest.silent].concat(), ..answer };
+    Ok(weigh(cluster, &request, &answer, &younger))
+}
+
+async fn verify(
+    watcher: &Watcher,
+    cluster: &ClusterFile,
+    outflow: Outflow,
+) -> Result<(), StepError> {
+    let Some(request) = outflow.request else { return Ok(()) };
+    let own = outflow.clone();
+    let created_ms =
+        watcher.database.transact(move |tx| request_index::requested_ms(tx, &own)).await?;
+    let evidence = collect(watcher, cluster, (request, created_ms)).await.unwrap_or_else(|error| {
+        tracing::debug!(target: LOG_TARGET, %error, "failed to fetch the nodes' logs of a request");
+        Evidence::Incomplete
+    });
+    if let Evidence::UnknownSigner(node) = evidence {
+        let id = outflow.id;
+        let note = move |tx: &Tx<'_>| outflows::note_unknown_signer(tx, &id, node, now_ms());
+        watcher.database.transact(note).await?;
+    }
+
+    // A step of the clock must not use up the patience, because the finding can cause a freeze.
+    let age_ms = now_ms().saturating_sub(outflow.seen_ms).min(steady_ms());
+    let patience_ms = to_ms(watcher.settings.patience);
+    let finding = match evidence {
+        Evidence::Signed(at_ms) if at_ms < outflow.signed_after_ms => Finding::Opaque,
+        Evidence::Signed(_) => Finding::Signed,
+        // A node proves only entries under a checkpoint, which can take a moment.
+        Evidence::Absent if age_ms >= patience_ms => Finding::Unsigned,
+        Evidence::Lost if age_ms >= patience_ms => Finding::Opaque,
+        _ => requests::postponed(&outflow),
+    };
+    requests::record(watcher, outflow, finding).await
+}
+
+/// Verifies the outflows that have a matching request.
+pub(super) struct Verifier;
+
+impl Task for Verifier {
+    fn name(&self) -> String {
+        "nodes' logs".to_owned()
+    }
+
+    async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
+        let matched = requests::due(watcher, MovementState::Matched).await?;
+        if matched.is_empty() {
+            return Ok(Wait::ForChange);
+        }
+        let cluster =
+            watcher.cluster.policy().without_retired_nodes(watcher.cluster.client.cluster());
+        let checks: Vec<_> = matched.into_iter().map(|it| verify(watcher, &cluster, it)).collect();
+        let mut results = stream::iter(checks).buffer_unordered(CONCURRENT_PROOFS);
+        while let Some(result) = results.next().await {
+            result?;
+        }
+        Ok(Wait::None)
+    }
+}
