@@ -91,11 +91,14 @@ trait Task: Send + 'static {
     /// Does the work that is due, and returns the time to wait afterwards.
     fn step(&mut self, watcher: &Watcher) -> impl Future<Output = Result<Wait, StepError>> + Send;
 
-    /// The time to wait after a failed step.
-    fn retry_pause(&self) -> Duration {
+    /// Returns the time to wait after a failed step. `previous` is the pause before that step, or
+    /// zero if the one before it has succeeded.
+    fn retry_pause(&self, _previous: Duration, _error: &StepError) -> Duration {
         RETRY_PAUSE
     }
 }
+
+type Tasks = JoinSet<Result<Infallible, JournalError>>;
 
 /// The wait between two steps of a task.
 enum Wait {
@@ -116,14 +119,15 @@ impl Watcher {
         result
     }
 
+    /// Runs a task until the journal fails. Only the first of consecutive failures is logged.
     async fn repeat(self: Arc<Self>, mut task: impl Task) -> Result<Infallible, JournalError> {
-        let (mut changes, mut is_failing) = (self.changed.subscribe(), false);
+        let mut changes = self.changed.subscribe();
+        let mut retry_pause = None;
         loop {
             changes.mark_unchanged();
-            let result = task.step(&self).await;
-            let was_failing = std::mem::replace(&mut is_failing, result.is_err());
+            let previous_pause = retry_pause.take();
 
-            match result {
+            match task.step(&self).await {
                 Ok(Wait::None) => {}
                 Ok(Wait::For(pause)) => tokio::time::sleep(pause).await,
                 Ok(Wait::ForChange) => {
@@ -131,7 +135,7 @@ impl Watcher {
                 }
                 Err(StepError::Journal(error)) => return Err(error),
                 Err(error) => {
-                    if !was_failing {
+                    if previous_pause.is_none() {
                         tracing::warn!(
                             target: LOG_TARGET,
                             task = task.name(),
@@ -139,10 +143,16 @@ impl Watcher {
                             "step failed; retrying"
                         );
                     }
-                    tokio::time::sleep(task.retry_pause()).await;
+                    let pause = task.retry_pause(previous_pause.unwrap_or_default(), &error);
+                    retry_pause = Some(pause);
+                    tokio::time::sleep(pause).await;
                 }
             }
         }
+    }
+
+    fn spawn(self: &Arc<Self>, tasks: &mut Tasks, task: impl Task) {
+        tasks.spawn(Arc::clone(self).repeat(task).boxed());
     }
 }
 
@@ -151,25 +161,28 @@ fn trust(cluster: &ClusterFile) -> Trust {
     Trust::new(cluster.cluster_id.as_str(), nodes)
 }
 
+fn config_error(error: impl std::fmt::Display) -> RunError {
+    RunError::Config(error.to_string())
+}
+
 /// Opens the watcher's own audit log, from which sinks deliver its events.
 fn open_log(
     config: &Config,
     settings: &WatchSettings,
     cluster: &ClusterFile,
 ) -> Result<Recorder, RunError> {
-    let invalid = |error: &dyn std::fmt::Display| RunError::Config(error.to_string());
     let fill = |seed: &mut [u8; 32]| getrandom::fill(seed).map_err(std::io::Error::other);
-    let seed = record::coordinator_seed(&config.journal, fill).map_err(|it| invalid(&it))?;
+    let seed = record::coordinator_seed(&config.journal, fill).map_err(config_error)?;
     let start = record::Start {
         settings: &settings.audit,
         store: &config.journal,
-        key: LogKey::watcher(&seed, cluster.cluster_id.as_str()).map_err(|it| invalid(&it))?,
+        key: LogKey::watcher(&seed, cluster.cluster_id.as_str()).map_err(config_error)?,
         trust: trust(cluster),
         cluster_file: &cluster.render(),
         configuration: &format!("{config:?}"),
         secret: &seed,
     };
-    Recorder::open(&start, Box::new(now_ms)).map_err(|it| invalid(&it))
+    Recorder::open(&start, Box::new(now_ms)).map_err(config_error)
 }
 
 /// Requires a choice for a journal from before the books, because neither default is safe. On
@@ -223,8 +236,8 @@ async fn run_watcher(
     database.transact(store::migrate).await?;
 
     let recorder = open_log(&config, &settings, &file)?;
-    let (chains, metrics) =
-        (Arc::new(service::chains(&config)?), Arc::new(WatcherMetrics::default()));
+    let chains = Arc::new(service::chains(&config)?);
+    let metrics = Arc::new(WatcherMetrics::default());
     check_rotation(&settings, &chains, &database).await?;
     let followers = follower::for_endpoints(&chains, &database, &metrics).await?;
 
@@ -263,28 +276,28 @@ async fn run_watcher(
             "watcher started"
         );
 
-        let (mut tasks, shared) = (JoinSet::new(), || Arc::clone(&watcher));
-        tasks.spawn(shared().repeat(directory::Refresher::new(&chains)).boxed());
-        tasks.spawn(shared().repeat(requests::Matcher::default()).boxed());
-        tasks.spawn(shared().repeat(verification::Verifier).boxed());
-        tasks.spawn(shared().repeat(response::Responder::new(&chains, open_incident)).boxed());
-        tasks.spawn(shared().repeat(events::Publisher).boxed());
-        tasks.spawn(shared().repeat(metrics::Housekeeper::default()).boxed());
-        tasks.spawn(shared().repeat(monitor).boxed());
-        tasks.spawn(shared().repeat(books::sealer::Sealer::new()).boxed());
-        tasks.spawn(shared().repeat(books::courier::Courier::default()).boxed());
+        let mut tasks = Tasks::new();
+        watcher.spawn(&mut tasks, directory::Refresher::new(&chains));
+        watcher.spawn(&mut tasks, requests::Matcher::default());
+        watcher.spawn(&mut tasks, verification::Verifier);
+        watcher.spawn(&mut tasks, response::Responder::new(&chains, open_incident));
+        watcher.spawn(&mut tasks, events::Publisher);
+        watcher.spawn(&mut tasks, metrics::Housekeeper::default());
+        watcher.spawn(&mut tasks, monitor);
+        watcher.spawn(&mut tasks, books::sealer::Sealer::new());
+        watcher.spawn(&mut tasks, books::courier::Courier::default());
 
         for reconciler in books::reconciler::for_chains(&chains) {
-            tasks.spawn(shared().repeat(reconciler).boxed());
+            watcher.spawn(&mut tasks, reconciler);
         }
         for reporter in allowances::for_chains(&chains, revoker) {
-            tasks.spawn(shared().repeat(reporter).boxed());
+            watcher.spawn(&mut tasks, reporter);
         }
         for follower in followers {
             if let Some(scanner) = follower.coin_scanner() {
-                tasks.spawn(shared().repeat(scanner).boxed());
+                watcher.spawn(&mut tasks, scanner);
             }
-            tasks.spawn(shared().repeat(follower).boxed());
+            watcher.spawn(&mut tasks, follower);
         }
 
         // Every step is one transaction of the journal, so tasks can stop anywhere.
@@ -297,7 +310,8 @@ async fn run_watcher(
         }
     };
 
-    let (reported, log) = (Arc::clone(&metrics), recorder.clone());
+    let reported = Arc::clone(&metrics);
+    let log = recorder.clone();
     let fill = move |scrape: &mut _| reported.fill(&log, scrape);
     let end =
         service::supervise(&config, Arc::clone(&chains), Box::new(fill), Box::pin(work)).await;

@@ -48,12 +48,29 @@ struct Revocation {
     problem: String,
 }
 
+/// A value that was read from the chain.
+struct Cached<T> {
+    value: T,
+    read_at: Instant,
+}
+
+impl<T> Cached<T> {
+    fn new(value: T) -> Self {
+        Self { value, read_at: Instant::now() }
+    }
+
+    fn is_fresh(&self, watcher: &Watcher) -> bool {
+        let lifetime = watcher.settings.allowance_interval.saturating_mul(REFRESH_INTERVALS);
+        self.read_at.elapsed() < lifetime
+    }
+}
+
+/// What the reporter knows of one wallet's main address.
 #[derive(Default)]
 struct WatchedWallet {
-    /// The last result of the check for code, and its time.
-    has_code: Option<(bool, Instant)>,
-    /// The last allowances that were read, and the time.
-    list: Option<(AllowanceList, Instant)>,
+    has_code: Option<Cached<bool>>,
+    list: Option<Cached<AllowanceList>>,
+    /// By the allowance's id.
     revocations: BTreeMap<String, Revocation>,
 }
 
@@ -63,11 +80,8 @@ pub(super) struct Reporter {
     revoker: Option<Arc<Initiator>>,
     /// By id and address.
     wallets: BTreeMap<(String, String), WatchedWallet>,
+    /// The ids of the wallets whose last report has failed.
     failing: BTreeSet<String>,
-}
-
-fn is_fresh(watcher: &Watcher, read_at: Instant) -> bool {
-    read_at.elapsed() < watcher.settings.allowance_interval.saturating_mul(REFRESH_INTERVALS)
 }
 
 fn to_wire(allowance: &Allowance, revocation: Option<&Revocation>) -> v1::Allowance {
@@ -77,21 +91,24 @@ fn to_wire(allowance: &Allowance, revocation: Option<&Revocation>) -> v1::Allowa
         spender: allowance.spender.to_string(),
         amount: allowance.amount.to_string(),
         expires_ms: allowance.expires_ms.unwrap_or(0),
-        problem: revocation.map(|it| it.problem.clone()).unwrap_or_default(),
+        problem: revocation.map(|last| last.problem.clone()).unwrap_or_default(),
     }
 }
 
 impl WatchedWallet {
-    /// Sends a report, and returns the allowances that console users want revoked.
+    /// Sends a report, and returns the ids of the allowances that console users want revoked.
     async fn report(
         &self,
         watcher: &Watcher,
         wallet: &Wallet,
         list: &AllowanceList,
         may_revoke: bool,
-    ) -> Result<Vec<v1::Allowance>, Error> {
-        let (cluster, client) = (&watcher.cluster, &watcher.cluster.client);
+    ) -> Result<BTreeSet<String>, Error> {
+        let cluster = &watcher.cluster;
+        let client = &cluster.client;
         let reported = list.allowances.iter().take(MAX_REPORTED);
+        let reported =
+            reported.map(|allowance| to_wire(allowance, self.revocations.get(&allowance.id())));
         let omitted =
             list.allowances.len().saturating_sub(MAX_REPORTED).saturating_add(list.omitted);
         let report = v1::AllowanceReport {
@@ -100,7 +117,7 @@ impl WatchedWallet {
             issued_ms: now_ms(),
             wallet: wallet.id.clone(),
             block: list.block,
-            allowances: reported.map(|it| to_wire(it, self.revocations.get(&it.id()))).collect(),
+            allowances: reported.collect(),
             omitted: u32::try_from(omitted).unwrap_or(u32::MAX),
             may_revoke,
         }
@@ -110,9 +127,15 @@ impl WatchedWallet {
         let mut service = client.allowances_api();
         let call = service
             .report_allowances(v1::SignedAllowanceReport { report: report.into(), signature });
-        Ok(client.with_extended_timeout(Duration::ZERO, call).await?.allowances)
+        let requested = client.with_extended_timeout(Duration::ZERO, call).await?.allowances;
+
+        let id = |v1::Allowance { standard, token, spender, .. }| {
+            format!("{standard}-{token}-{spender}")
+        };
+        Ok(requested.into_iter().map(id).collect())
     }
 
+    /// Revokes an allowance, or resumes its revocation, unless the last try is recent.
     async fn revoke(
         &mut self,
         watcher: &Watcher,
@@ -120,17 +143,20 @@ impl WatchedWallet {
         revoker: &Initiator,
         allowance: &Allowance,
     ) {
-        let ended_at = self.revocations.get(&allowance.id()).and_then(|it| it.ended_at);
+        let ended_at = self.revocations.get(&allowance.id()).and_then(|last| last.ended_at);
         if ended_at.is_some_and(|at| at.elapsed() < REVOCATION_PAUSE) {
             return;
         }
-        let (client, policy) = (&watcher.cluster.client, watcher.cluster.policy());
+
+        let client = &watcher.cluster.client;
+        let policy = watcher.cluster.policy();
         let result = source.revoke(client, &policy, revoker, allowance, SIGNING_WAIT).await;
         let is_waiting =
             matches!(result, Err(ChainError::Cluster(Error::Ask(_) | Error::Retry(_))));
         let problem = result.err().map(|error| printable(&error.to_string())).unwrap_or_default();
         tracing::info!(target: LOG_TARGET, allowance = allowance.id(), problem, "revocation");
-        let ended_at = (!is_waiting).then(Instant::now);
+
+        let ended_at = if is_waiting { None } else { Some(Instant::now()) };
         self.revocations.insert(allowance.id(), Revocation { ended_at, problem });
     }
 
@@ -141,16 +167,18 @@ impl WatchedWallet {
         source: &Allowances,
         wallet: &Wallet,
     ) -> Result<bool, ChainError> {
-        if self.has_code.is_some_and(|(_, at)| is_fresh(watcher, at)) {
+        if self.has_code.as_ref().is_some_and(|has_code| has_code.is_fresh(watcher)) {
             return Ok(false);
         }
-        let (had_code, has_code) = (self.is_delegated(), source.has_code(wallet).await?);
-        self.has_code = Some((has_code, Instant::now()));
+
+        let had_code = self.is_delegated();
+        let has_code = source.has_code(wallet).await?;
+        self.has_code = Some(Cached::new(has_code));
         Ok(has_code && !had_code)
     }
 
     fn is_delegated(&self) -> bool {
-        self.has_code.is_some_and(|(has_code, _)| has_code)
+        self.has_code.as_ref().is_some_and(|has_code| has_code.value)
     }
 
     /// Reports the allowances, which must be searched up to `block`, and revokes the requested ones.
@@ -162,44 +190,43 @@ impl WatchedWallet {
         wallet: &Wallet,
         block: u64,
     ) -> Result<(), ChainError> {
-        let (list, read_at) = match self.list.take() {
-            Some((list, at))
-                if is_fresh(watcher, at) && !source.has_changed(wallet, list.block) =>
+        let list = match self.list.take() {
+            Some(list)
+                if list.is_fresh(watcher) && !source.has_changed(wallet, list.value.block) =>
             {
-                (list, at)
+                list
             }
-            _ => (source.read(wallet, &watcher.cluster.policy(), block).await?, Instant::now()),
+            _ => Cached::new(source.read(wallet, &watcher.cluster.policy(), block).await?),
         };
-
-        let ids: BTreeSet<String> = list.allowances.iter().map(Allowance::id).collect();
+        let ids: BTreeSet<String> = list.value.allowances.iter().map(Allowance::id).collect();
         self.revocations.retain(|id, _| ids.contains(id));
-        let answer = self.report(watcher, wallet, &list, revoker.is_some()).await;
-        let requested: BTreeSet<String> = answer
-            .iter()
-            .flatten()
-            .map(|it| format!("{}-{}-{}", it.standard, it.token, it.spender))
-            .collect();
 
-        // A spam token could ask for fees without end.
-        for allowance in list.allowances.iter().filter(|it| it.is_known) {
-            if let Some(revoker) = revoker
-                && requested.contains(&allowance.id())
-            {
-                self.revoke(watcher, source, revoker, allowance).await;
+        let answer = self.report(watcher, wallet, &list.value, revoker.is_some()).await;
+        if let Ok(requested) = &answer
+            && let Some(revoker) = revoker
+        {
+            for allowance in &list.value.allowances {
+                // Only known tokens are revoked. A spam token could ask for fees without end.
+                if allowance.is_known && requested.contains(&allowance.id()) {
+                    self.revoke(watcher, source, revoker, allowance).await;
+                }
             }
         }
 
         // A token need not report a revocation, so one must not be repeated from an old list.
-        self.list = self.revocations.is_empty().then_some((list, read_at));
-        Ok(answer.map(drop)?)
+        if self.revocations.is_empty() {
+            self.list = Some(list);
+        }
+        answer?;
+        Ok(())
     }
 }
 
 /// Creates a reporter for each EVM chain.
 pub(super) fn for_chains(chains: &Chains, revoker: Option<Initiator>) -> Vec<Reporter> {
     let revoker = revoker.map(Arc::new);
-    let sources = chains.iter().filter_map(|(it, endpoints)| {
-        Allowances::new(it.chain, endpoints, it.allowances_from_block)
+    let sources = chains.iter().filter_map(|(settings, endpoints)| {
+        Allowances::new(settings.chain, endpoints, settings.allowances_from_block)
     });
     let reporter = |allowances| Reporter {
         allowances,
@@ -219,8 +246,9 @@ impl Reporter {
     }
 
     async fn watched_wallets(&mut self, watcher: &Watcher) -> Vec<Wallet> {
-        let (policy, chain, mut found) =
-            (watcher.cluster.policy(), self.allowances.chain(), Vec::new());
+        let policy = watcher.cluster.policy();
+        let chain = self.allowances.chain();
+        let mut found = Vec::new();
         for wallet in policy.wallets().values() {
             let id = wallet.id.as_str();
             if wallet.chain == chain && !watcher.settings.ignored_wallets.contains(id) {
@@ -233,6 +261,7 @@ impl Reporter {
         found
     }
 
+    /// Raises an alert for each main address that has gained code.
     async fn check_code(&mut self, watcher: &Watcher, wallets: &[Wallet]) -> Result<(), StepError> {
         let chain = self.allowances.chain();
         for wallet in wallets {
@@ -255,11 +284,10 @@ impl Reporter {
 
         // A wallet that has moved to a new key no longer counts with its old address.
         self.wallets.retain(|(id, address), _| {
-            wallets.iter().all(|it| it.id != *id || it.address == *address)
+            wallets.iter().all(|wallet| wallet.id != *id || wallet.address == *address)
         });
-        watcher
-            .metrics
-            .set_delegated(chain, self.wallets.values().filter(|it| it.is_delegated()).count());
+        let delegated = self.wallets.values().filter(|wallet| wallet.is_delegated()).count();
+        watcher.metrics.set_delegated(chain, delegated);
         Ok(())
     }
 }
@@ -271,24 +299,25 @@ impl Task for Reporter {
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
         let chain = self.allowances.chain();
-        // The followers' heads cost no call.
+        // The followers' heads cost no call. They descend, so a quorum has the one at its position.
         let heads = watcher.database.transact(move |tx| followers::heads(tx, chain)).await?;
-        let agreed =
-            watcher.directories.get(chain).and_then(|it| heads.get(it.quorum.checked_sub(1)?));
+        let quorum = watcher.directories.get(chain).map(|directory| directory.quorum);
+        let agreed = quorum.and_then(|quorum| heads.get(quorum.checked_sub(1)?));
         let Some(block) = agreed.map(|head| head.height) else { return Ok(Wait::For(RETRY_PAUSE)) };
+
         let wallets = self.watched_wallets(watcher).await;
         self.check_code(watcher, &wallets).await?;
 
         let saved = watcher.database.transact(move |tx| approvals::load(tx, chain)).await?;
         self.allowances.restore(&wallets, saved);
         // An endpoint may answer with no logs for blocks that it lacks.
-        let last = |name: &str| {
+        let last_block_of = |name: &str| {
             let head = heads.iter().find(|head| head.endpoint == name);
             head.map_or(0, |head| head.height.min(block))
         };
-        let (policy, deadline) =
-            (watcher.cluster.policy(), Instant::now().checked_add(SEARCH_SLICE));
-        let results = self.allowances.search(&policy, &last, deadline, &|_, _| ()).await;
+        let policy = watcher.cluster.policy();
+        let deadline = Instant::now().checked_add(SEARCH_SLICE);
+        let results = self.allowances.search(&policy, &last_block_of, deadline, &|_, _| ()).await;
         let saved = self.allowances.saved();
         watcher.database.transact(move |tx| approvals::save(tx, chain, &saved)).await?;
 
@@ -301,10 +330,11 @@ impl Task for Reporter {
                     Ok(()) => self.failing.retain(|id| *id != wallet.id),
                     Err(error) => self.fail(&wallet.id, &error),
                 }
-            } else if let Some(error) = results.iter().find_map(|it| it.as_ref().err()) {
+            } else if let Some(error) = results.iter().find_map(|result| result.as_ref().err()) {
                 self.fail(&wallet.id, error);
             }
         }
+
         let is_unfinished = results.contains(&Ok(false));
         Ok(if is_unfinished { Wait::None } else { Wait::For(watcher.settings.allowance_interval) })
     }

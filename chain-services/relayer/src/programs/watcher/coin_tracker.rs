@@ -9,6 +9,7 @@ mod tests;
 
 use std::{collections::HashMap, time::Duration};
 
+use quorate_io::backoff::Backoff;
 use quorate_policy::chain::Chain;
 use tokio::time::sleep;
 
@@ -32,8 +33,15 @@ use crate::{
 
 const LOG_TARGET: &str = "quorate_relayer::bitcoin::blocks";
 
-/// The longest pause after failed scans, each of which sends megabytes.
-const MAX_SCAN_PAUSE: Duration = Duration::from_secs(10 * 60);
+/// The pauses after failed scans, each of which sends megabytes.
+const SCAN_BACKOFF: Backoff = Backoff::new(RETRY_PAUSE, Duration::from_secs(10 * 60));
+
+/// The stored coins that a block spends.
+struct SpentCoins {
+    by_outpoint: HashMap<String, WatchedCoin>,
+    /// Unless this is complete, the block may also spend old coins that are not stored.
+    coverage: ScanCoverage,
+}
 
 /// One endpoint's blocks, with the coins that its follower has stored.
 #[derive(Clone)]
@@ -52,48 +60,66 @@ impl CoinTracker {
         directory: &Directory,
     ) -> Result<Block, StepError> {
         let block = self.blocks.block(height).await?;
-        let record = |coins, age| self.record(&block, height, directory, coins, age);
-        let (mut spent, mut coverage) =
-            record(block.created_coins(directory), DepositAge::New).await?;
-
-        if coverage != ScanCoverage::Complete && block.may_spend_other_coins(directory, &spent) {
-            if let Some(old) = self.blocks.spent_coins(&block, directory).await? {
-                (spent, _) = record(old, DepositAge::Old).await?;
-            } else {
-                tracing::warn!(
-                    target: LOG_TARGET,
-                    chain = %directory.chain,
-                    height,
-                    "the endpoint lists no spent outputs, so this block depends on the scan; use a node that serves getblock at verbosity 3"
-                );
-                while coverage == ScanCoverage::Pending {
-                    sleep(RETRY_PAUSE).await;
-                    (spent, coverage) = record(Vec::new(), DepositAge::New).await?;
-                }
-                if coverage == ScanCoverage::TooLate {
-                    (spent, _) = record(block.revealed_coins(directory), DepositAge::Old).await?;
-                }
-            }
-        }
-
-        Ok(block.with_movements(directory, &spent))
+        let spent = self.spent_coins(&block, height, directory).await?;
+        Ok(block.with_movements(directory, &spent.by_outpoint))
     }
 
-    /// Adds coins, and returns the known ones that a block spends.
-    async fn record(
+    /// Finds all watched coins that a block spends, from the cheapest source that has them.
+    async fn spent_coins(
+        &self,
+        block: &BitcoinBlock,
+        height: u64,
+        directory: &Directory,
+    ) -> Result<SpentCoins, StepError> {
+        let add_and_spend = |coins, age| self.add_and_spend(block, height, directory, coins, age);
+
+        let mut known = add_and_spend(block.created_coins(directory), DepositAge::New).await?;
+        if known.coverage == ScanCoverage::Complete
+            || !block.may_spend_other_coins(directory, &known.by_outpoint)
+        {
+            return Ok(known);
+        }
+
+        if let Some(listed) = self.blocks.spent_coins(block, directory).await? {
+            return add_and_spend(listed, DepositAge::Old).await;
+        }
+
+        tracing::warn!(
+            target: LOG_TARGET,
+            chain = %directory.chain,
+            height,
+            "the endpoint lists no spent outputs, so this block depends on the scan; use a node that serves getblock at verbosity 3"
+        );
+        while known.coverage == ScanCoverage::Pending {
+            sleep(RETRY_PAUSE).await;
+            known = add_and_spend(Vec::new(), DepositAge::New).await?;
+        }
+
+        // A scan after the block lacks the coins that it spends, so only its witnesses show them.
+        if known.coverage == ScanCoverage::TooLate {
+            return add_and_spend(block.revealed_coins(directory), DepositAge::Old).await;
+        }
+        Ok(known)
+    }
+
+    /// Stores the coins that were found, and marks the block's inputs as spent. It can be repeated.
+    async fn add_and_spend(
         &self,
         block: &BitcoinBlock,
         height: u64,
         directory: &Directory,
         found: Vec<WatchedCoin>,
         age: DepositAge,
-    ) -> Result<(HashMap<String, WatchedCoin>, ScanCoverage), StepError> {
-        let (follower, chain, last) = (self.follower, directory.chain, directory.last_scan);
+    ) -> Result<SpentCoins, StepError> {
+        let follower = self.follower;
+        let Directory { chain, last_scan, .. } = *directory;
         let inputs = block.spent_outpoints();
         let update = self.database.transact(move |tx| {
             coins::add(tx, chain, follower, &found, age)?;
-            let spent = coins::spend(tx, follower, height, inputs)?;
-            Ok((spent, coin_scans::coverage(tx, follower, last, height)?))
+            Ok(SpentCoins {
+                by_outpoint: coins::spend(tx, follower, height, inputs)?,
+                coverage: coin_scans::coverage(tx, follower, last_scan, height)?,
+            })
         });
         Ok(update.await?)
     }
@@ -106,22 +132,23 @@ pub(super) struct CoinScanner {
     endpoint: String,
     /// The most addresses in one call.
     part_size: usize,
-    /// The pause after a failure, which doubles with each one.
-    pause: Duration,
 }
 
 impl CoinScanner {
     pub(super) const fn new(tracker: CoinTracker, chain: Chain, endpoint: String) -> Self {
-        Self { tracker, chain, endpoint, part_size: MAX_SCRIPTS, pause: Duration::ZERO }
+        Self { tracker, chain, endpoint, part_size: MAX_SCRIPTS }
     }
 
     /// Scans the next addresses up to scan number `last`. Returns `false` if there are none.
     async fn scan_part(&mut self, last: u64) -> Result<bool, StepError> {
         let CoinTracker { blocks, database, follower } = &self.tracker;
-        let (follower, chain, size) = (*follower, self.chain, self.part_size);
+        let follower = *follower;
+        let chain = self.chain;
+        let size = self.part_size;
         let next =
             database.transact(move |tx| coin_scans::next_part(tx, chain, follower, last, size));
         let Some(part) = next.await? else { return Ok(false) };
+
         let addresses = part.addresses.len();
         tracing::info!(target: LOG_TARGET, %chain, addresses, "looking up existing coins");
         match blocks.scan(chain, &part.addresses).await {
@@ -147,16 +174,12 @@ impl Task for CoinScanner {
     }
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
-        let last = watcher.directories.get(self.chain).map_or(0, |it| it.last_scan);
-        let result = self.scan_part(last).await;
-        self.pause = match result {
-            Ok(_) => Duration::ZERO,
-            Err(_) => self.pause.saturating_mul(2).clamp(RETRY_PAUSE, MAX_SCAN_PAUSE),
-        };
-        Ok(if result? { Wait::None } else { Wait::ForChange })
+        let last = watcher.directories.get(self.chain).map_or(0, |directory| directory.last_scan);
+        let had_work = self.scan_part(last).await?;
+        Ok(if had_work { Wait::None } else { Wait::ForChange })
     }
 
-    fn retry_pause(&self) -> Duration {
-        self.pause
+    fn retry_pause(&self, previous: Duration, _: &StepError) -> Duration {
+        SCAN_BACKOFF.after(previous)
     }
 }

@@ -1,5 +1,9 @@
 //! The addresses and tokens that are watched. Once learnt they stay in the journal, so a
 //! coordinator cannot hide a wallet by omitting it later.
+//!
+//! A chain's *directory* is a snapshot of them. A *range* is a sequence of one wallet's addresses,
+//! which is watched up to its *lookahead* beyond the last used one. A *scan* looks up the coins
+//! that an address had before it was watched.
 
 use parking_lot::Mutex;
 use std::{
@@ -22,6 +26,7 @@ use super::{
     StepError, Task, Wait, Watcher,
     change_bounds::ChangeBounds,
     store::{
+        Tx,
         addresses::{self, DerivedAddress, StoredRange},
         screening,
     },
@@ -56,15 +61,10 @@ impl Directories {
     pub(super) fn all(&self) -> Vec<Arc<Directory>> {
         self.0.lock().values().cloned().collect()
     }
-
-    fn set(&self, directory: Directory) {
-        let mut all = self.0.lock();
-        all.insert(directory.chain, Arc::new(directory));
-    }
 }
 
 /// The purpose of a range of addresses.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 enum RangeKind {
     Main,
     Deposit(ChildRange),
@@ -73,7 +73,6 @@ enum RangeKind {
 }
 
 /// Consecutive children of a wallet's key.
-#[derive(Clone)]
 struct AddressRange {
     kind: RangeKind,
     wallet: Wallet,
@@ -85,41 +84,48 @@ struct AddressRange {
 }
 
 impl AddressRange {
+    /// Returns a wallet's ranges. `bound` is the highest change index that it ever had.
     fn all_of(policy: &Document, wallet: &Wallet, chain: Chain, bound: Option<u32>) -> Vec<Self> {
         let Some(key) = &wallet.key else { return Vec::new() };
         let path = wallet.path.indices();
-        let children = WalletId::parse(&wallet.id).ok().and_then(|id| children_of(policy, &id));
-        // The bound also covers the deposit addresses on a change branch, so that none of them is
-        // taken for a change address.
-        let count = |parent: &[u32]| {
-            let is_branch =
-                parent.strip_prefix(path).is_some_and(|it| CHANGE_BRANCHES.contains(&it));
-            bound.filter(|_| is_branch).map_or(0, |bound| bound.saturating_add(1))
-        };
-        let range = |kind, parent: &[u32], indices: RangeInclusive<u32>| Self {
-            kind,
-            wallet: wallet.clone(),
-            key: key.clone(),
-            parent: parent.to_vec(),
-            minimum: count(parent).saturating_sub(*indices.start()),
-            indices,
+        let is_bitcoin = matches!(chain, Chain::Bitcoin(_));
+
+        let range = |kind, parent: &[u32], indices: RangeInclusive<u32>| {
+            // The bound also covers the deposit addresses on a change branch, so that none of them
+            // is taken for a change address.
+            let is_change_branch = is_bitcoin
+                && parent
+                    .strip_prefix(path)
+                    .is_some_and(|branch| CHANGE_BRANCHES.contains(&branch));
+            let minimum = match bound {
+                Some(bound) if is_change_branch => {
+                    bound.saturating_add(1).saturating_sub(*indices.start())
+                }
+                _ => 0,
+            };
+            let parent = parent.to_vec();
+            Self { kind, wallet: wallet.clone(), key: key.clone(), parent, indices, minimum }
         };
 
         let mut ranges = vec![range(RangeKind::Main, path, 0..=0)];
-        if let Some(children) = children {
+        if let Ok(id) = WalletId::parse(&wallet.id)
+            && let Some(children) = children_of(policy, &id)
+        {
             let kind = RangeKind::Deposit(children.clone());
             ranges.push(range(kind, children.parent(), children.indices()));
         }
-        if matches!(chain, Chain::Bitcoin(_)) {
-            let change = |branch| range(RangeKind::Change, &[path, branch].concat(), 0..=MAX_RANGE);
-            ranges.extend(CHANGE_BRANCHES.map(change));
+        if is_bitcoin {
+            for branch in CHANGE_BRANCHES {
+                ranges.push(range(RangeKind::Change, &[path, branch].concat(), 0..=MAX_RANGE));
+            }
         }
         ranges
     }
 
     /// Returns the range's name in the journal. Ranges with one name share their stored addresses.
     fn name(&self) -> String {
-        let (key, first) = (hex::encode(self.key.id()), self.indices.start());
+        let key = hex::encode(self.key.id());
+        let first = self.indices.start();
         match &self.kind {
             RangeKind::Main => format!("main {key} {:?}", self.parent),
             RangeKind::Deposit(children) => match children.suffix() {
@@ -141,7 +147,8 @@ impl AddressRange {
     }
 
     fn derive(&self, position: u32) -> Option<DerivedAddress> {
-        let (id, index) = (&self.wallet.id, self.indices.start().checked_add(position)?);
+        let id = &self.wallet.id;
+        let index = self.indices.start().checked_add(position)?;
         let (path, account) = match &self.kind {
             RangeKind::Main => (self.parent.clone(), id.clone()),
             RangeKind::Deposit(children) => (children.path_of(index)?, format!("{id}/{index}")),
@@ -153,51 +160,55 @@ impl AddressRange {
     }
 
     /// Stores the missing addresses. Returns whether there were any.
-    async fn extend(self, watcher: &Watcher, chain: Chain) -> Result<bool, StepError> {
-        let (name, key_id, is_change) =
-            (self.name(), self.wallet.key_id, self.kind == RangeKind::Change);
+    async fn extend(self: &Arc<Self>, watcher: &Watcher, chain: Chain) -> Result<bool, StepError> {
+        let database = &watcher.database;
+        let name = self.name();
+        let key_id = self.wallet.key_id;
+        let is_change = self.kind == RangeKind::Change;
         let lookahead = if is_change { CHANGE_LOOKAHEAD } else { watcher.settings.lookahead };
-        let open = move |tx: &super::store::Tx<'_>| {
-            addresses::range(tx, chain, &name, key_id, is_change, lookahead)
-        };
-        let StoredRange { id, derived, used } = watcher.database.transact(open).await?;
-        let (wanted, range) = (self.wanted(used, lookahead), Arc::new(self));
+        let open =
+            move |tx: &Tx<'_>| addresses::range(tx, chain, &name, key_id, is_change, lookahead);
+        let StoredRange { id, derived, used } = database.transact(open).await?;
+
+        let wanted = self.wanted(used, lookahead);
         if wanted.saturating_sub(derived) > DERIVATION_STEP {
             tracing::info!(
                 target: LOG_TARGET,
-                wallet = range.wallet.id,
+                wallet = self.wallet.id,
                 derived,
                 wanted,
                 "deriving addresses"
             );
         }
         // Change may have reached the addresses of a new bound before the watcher learnt of it.
-        if derived < wanted.min(range.minimum) {
-            watcher.database.transact(move |tx| addresses::require_scan(tx, id)).await?;
+        if derived < wanted.min(self.minimum) {
+            database.transact(move |tx| addresses::require_scan(tx, id)).await?;
         }
 
         let mut start = derived;
         while start < wanted {
-            let (end, range) =
-                (start.saturating_add(DERIVATION_STEP).min(wanted), Arc::clone(&range));
+            let end = start.saturating_add(DERIVATION_STEP).min(wanted);
+            let range = Arc::clone(self);
             let derive = move || Vec::from_iter((start..end).filter_map(|at| range.derive(at)));
             let found = tokio::task::spawn_blocking(derive).await.map_err(storage)?;
-            watcher.database.transact(move |tx| addresses::add(tx, chain, id, end, &found)).await?;
+            database.transact(move |tx| addresses::add(tx, chain, id, end, &found)).await?;
             start = end;
         }
-        if wanted == range.size() {
-            watcher.database.transact(move |tx| addresses::require_scan(tx, id)).await?;
+
+        if wanted == self.size() {
+            // Only a new policy can add further addresses, and those may have been paid already.
+            database.transact(move |tx| addresses::require_scan(tx, id)).await?;
         } else if derived < wanted {
-            watcher.database.transact(move |tx| addresses::complete(tx, id, used)).await?;
+            database.transact(move |tx| addresses::complete(tx, id, used)).await?;
         }
 
-        if matches!(range.kind, RangeKind::Deposit(_)) {
-            let last = derived.max(wanted).saturating_sub(1);
-            let highest = range.indices.start().saturating_add(last);
-            let record = move |tx: &super::store::Tx<'_>| {
-                addresses::set_highest_child(tx, chain, &range.wallet.id, highest)
-            };
-            watcher.database.transact(record).await?;
+        if matches!(self.kind, RangeKind::Deposit(_)) {
+            let wallet = self.wallet.id.clone();
+            let last_position = derived.max(wanted).saturating_sub(1);
+            let highest = self.indices.start().saturating_add(last_position);
+            database
+                .transact(move |tx| addresses::set_highest_child(tx, chain, &wallet, highest))
+                .await?;
         }
         Ok(derived < wanted)
     }
@@ -235,13 +246,16 @@ pub(super) struct Refresher {
     /// The wallets of the policy whose key or path the nodes do not confirm.
     unconfirmed: Vec<String>,
     change_bounds: ChangeBounds,
+    /// The addresses on the active block lists.
     blocked: Arc<HashSet<Address>>,
+    /// The time at which they were fetched, which is the last part of a complete fetch.
     blocked_at: Option<Instant>,
 }
 
 impl Refresher {
     pub(super) fn new(chains: &Chains) -> Self {
-        let quorums = chains.endpoints().map(|(chain, it)| (chain, it.quorum())).collect();
+        let quorums =
+            chains.endpoints().map(|(chain, endpoints)| (chain, endpoints.quorum())).collect();
         Self {
             quorums,
             wallets: Vec::new(),
@@ -252,24 +266,28 @@ impl Refresher {
         }
     }
 
+    /// Fetches the policy, and the wallets and block lists if they are due.
     async fn fetch(&mut self, watcher: &Watcher) -> Result<(), StepError> {
         let cluster = &watcher.cluster;
         if cluster.refresh_policy().await? {
             self.wallets.clear();
         }
+
         let is_incomplete =
             !self.unconfirmed.is_empty() || self.wallets.iter().any(|wallet| wallet.key.is_none());
         if self.wallets.is_empty() || is_incomplete {
             self.fetch_wallets(watcher).await?;
         }
+
         // No block is read until `blocked_at` is set, so a new watcher knows every earlier bound
         // first. It would otherwise report change up to that bound as a withdrawal.
         if self.quorums.keys().any(|chain| matches!(chain, Chain::Bitcoin(_))) {
             self.change_bounds.update(&cluster.client, &cluster.policy()).await?;
         }
+
         if self.blocked_at.is_none_or(|at| at.elapsed() > BLOCK_LIST_INTERVAL) {
             let restrictions = cluster.client.restrictions().await?;
-            let lists = restrictions.iter().filter_map(|it| it.restriction.block_list());
+            let lists = restrictions.iter().filter_map(|active| active.restriction.block_list());
             self.blocked = Arc::new(lists.flat_map(|list| &list.addresses).copied().collect());
             self.blocked_at = Some(Instant::now());
         }
@@ -299,29 +317,34 @@ impl Refresher {
         Ok(())
     }
 
+    /// Derives a chain's missing addresses, and replaces its directory.
     async fn refresh(
         &self,
         watcher: &Watcher,
         chain: Chain,
         quorum: usize,
     ) -> Result<(), StepError> {
-        let (policy, name) = (watcher.cluster.policy(), chain.to_string());
-        let mut known = watcher.directories.get(chain).map(|it| Arc::clone(&it.accounts));
+        let policy = watcher.cluster.policy();
+        let name = chain.to_string();
+
+        // Loading all addresses is slow, so they are kept unless some are added.
+        let mut unchanged_accounts =
+            watcher.directories.get(chain).map(|directory| Arc::clone(&directory.accounts));
         for wallet in self.wallets.iter().filter(|wallet| wallet.chain == name) {
-            let bound =
-                self.change_bounds.of(wallet).filter(|_| matches!(chain, Chain::Bitcoin(_)));
-            for range in AddressRange::all_of(&policy, wallet, chain, bound) {
+            for range in AddressRange::all_of(&policy, wallet, chain, self.change_bounds.of(wallet))
+            {
+                let range = Arc::new(range);
                 // Recovered rows show the new addresses to be used, and so call for more.
-                while range.clone().extend(watcher, chain).await? {
-                    known = None;
+                while range.extend(watcher, chain).await? {
+                    unchanged_accounts = None;
                 }
             }
         }
 
-        let (ignored, blocked) =
-            (watcher.settings.ignored_wallets.clone(), Arc::clone(&self.blocked));
-        let load = move |tx: &super::store::Tx<'_>| {
-            let accounts = match known {
+        let ignored = watcher.settings.ignored_wallets.clone();
+        let blocked = Arc::clone(&self.blocked);
+        let load = move |tx: &Tx<'_>| {
+            let accounts = match unchanged_accounts {
                 Some(accounts) => accounts,
                 None => {
                     addresses::set_ignored(tx, &ignored)?;
@@ -336,7 +359,7 @@ impl Refresher {
 
         let directory = watcher.database.transact(load).await?;
         watcher.metrics.set_addresses(chain, directory.accounts.len());
-        watcher.directories.set(directory);
+        watcher.directories.0.lock().insert(chain, Arc::new(directory));
         Ok(())
     }
 }
@@ -355,9 +378,10 @@ impl Task for Refresher {
             }
         }
         fetched?;
+
         let is_watched = |wallet: &&Wallet| {
             wallet.key.is_some()
-                && Chain::parse(&wallet.chain).is_ok_and(|it| self.quorums.contains_key(&it))
+                && Chain::parse(&wallet.chain).is_ok_and(|chain| self.quorums.contains_key(&chain))
         };
         let unwatched = self.wallets.iter().filter(|wallet| !is_watched(wallet));
         let unwatched = unwatched.map(|wallet| &wallet.id).chain(&self.unconfirmed);

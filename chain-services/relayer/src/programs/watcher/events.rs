@@ -52,9 +52,14 @@ pub(super) fn alert(event: &str, now_ms: u64) -> AuditEntry {
     AuditEntry::new(Kind::ALERT, now_ms).with("event", event)
 }
 
+/// Adds the fields of a movement to an event.
 fn describe(entry: AuditEntry, directory: &Directory, movement: &Movement) -> AuditEntry {
-    let value = Asset::parse(&movement.asset).ok().zip(Amount::parse(&movement.amount).ok());
-    let format = |(asset, amount)| format_amount(&directory.policy, directory.chain, asset, amount);
+    let amount_text = match (Asset::parse(&movement.asset), Amount::parse(&movement.amount)) {
+        (Ok(asset), Ok(amount)) => {
+            Some(format_amount(&directory.policy, directory.chain, asset, amount))
+        }
+        _ => None,
+    };
     entry
         .with("movement", hex::encode(movement.id(directory.chain)))
         .with("chain", directory.chain.to_string())
@@ -62,7 +67,7 @@ fn describe(entry: AuditEntry, directory: &Directory, movement: &Movement) -> Au
         .with("address", movement.address.as_str())
         .with("asset", movement.asset.as_str())
         .with("amount", movement.amount.as_str())
-        .with("amount_text", value.map(format))
+        .with("amount_text", amount_text)
         .with("transaction_hash", movement.transaction.as_str())
 }
 
@@ -82,8 +87,8 @@ pub(super) fn deposit(
         .with("resembles", facts.screening.resembles)
 }
 
-/// Describes a final row that no movement reports. A deposit's events have the id `movement`. The
-/// row's block has this hash, if that is still known, and the newest block this height.
+/// Describes a final row that no movement reports. `movement` is the id of its events, `hash` that
+/// of its block if still known, and `tip` the height of the newest block.
 pub(super) fn of_row(
     announcement: Announcement,
     directory: &Directory,
@@ -291,15 +296,15 @@ impl Task for Publisher {
         let Some(last) = events.last().map(|event| event.number) else {
             return Ok(Wait::ForChange);
         };
+
         let mut promises = Vec::new();
         for QueuedEvent { entry, .. } in events {
-            let (event, reason) = (entry.text("event"), entry.text("reason"));
             if entry.kind == Kind::ALERT {
                 tracing::error!(
                     target: LOG_TARGET,
-                    event,
+                    event = entry.text("event"),
                     wallet = entry.text("wallet"),
-                    reason,
+                    reason = entry.text("reason"),
                     "alert"
                 );
             }
@@ -308,6 +313,7 @@ impl Task for Publisher {
         for promise in promises {
             promise.kept().await?;
         }
+
         watcher.database.transact(move |tx| outbox::dequeue(tx, last)).await?;
         // Sinks read only published entries.
         watcher.recorder.flush().await?;

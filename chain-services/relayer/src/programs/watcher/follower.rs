@@ -1,9 +1,13 @@
 //! Reads the blocks of one endpoint. Followers are independent, so an endpoint that lies or lags
 //! hides nothing that another one shows.
+//!
+//! A *head* is an endpoint's newest block, with its final height. A follower's *cursor* is its
+//! stored position. The *directory* has the watched addresses and tokens of a chain.
 
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, future::join_all, stream};
+use quorate_audit::AuditEntry;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -15,7 +19,7 @@ use super::{
     stalls::{FollowerProgress, MonitoredFollower},
     store::{
         Tx, blocks,
-        followers::{self, FollowerContext},
+        followers::{self, FollowerContext, FollowerCursor},
         ledger, outbox, skip,
     },
     unreadable::{BlockHandling, UnreadableBlocks},
@@ -53,6 +57,19 @@ enum Reader {
 }
 
 impl Reader {
+    fn new(
+        follower: i64,
+        endpoint: &Endpoint,
+        settings: &ChainSettings,
+        database: &Database,
+    ) -> Self {
+        if let Some(source) = Source::new(endpoint.clone(), settings) {
+            return Self::Other(Box::new(source));
+        }
+        let blocks = BitcoinBlocks::new(endpoint.clone(), settings.confirmations);
+        Self::Bitcoin(CoinTracker { blocks, database: database.clone(), follower })
+    }
+
     async fn head(&self) -> Result<Head, RpcError> {
         match self {
             Self::Bitcoin(tracker) => tracker.blocks.head().await,
@@ -60,7 +77,11 @@ impl Reader {
         }
     }
 
+    /// Returns the heights in a span at which there are blocks.
     async fn heights(&self, first: u64, last: u64) -> Result<Vec<u64>, RpcError> {
+        if first > last {
+            return Ok(Vec::new());
+        }
         match self {
             Self::Bitcoin(_) => Ok((first..=last).collect()),
             Self::Other(source) => source.heights(first, last).await,
@@ -84,7 +105,7 @@ pub(super) struct Follower {
     id: i64,
     endpoint: Endpoint,
     settings: Arc<ChainSettings>,
-    source: Reader,
+    reader: Reader,
     progress: watch::Sender<FollowerProgress>,
     /// The failed steps since the last progress.
     failures: u32,
@@ -98,40 +119,31 @@ pub(super) async fn for_endpoints(
     database: &Database,
     metrics: &WatcherMetrics,
 ) -> Result<Vec<Follower>, JournalError> {
-    let mut all = Vec::new();
+    let mut configured = Vec::new();
+    let mut names = Vec::new();
     for (settings, endpoints) in chains.iter() {
-        all.extend(
-            endpoints
-                .iter()
-                .map(|endpoint| (Arc::clone(settings), endpoint.with_priority(Priority::Blocks))),
-        );
+        for endpoint in endpoints.iter() {
+            configured.push((Arc::clone(settings), endpoint.with_priority(Priority::Blocks)));
+            names.push((settings.chain, endpoint.name().to_owned()));
+        }
     }
-
-    let names: Vec<_> = all.iter().map(|(it, own)| (it.chain, own.name().to_owned())).collect();
     let ids = database.transact(move |tx| followers::register(tx, &names)).await?;
 
-    let follower = |(id, (settings, endpoint)): (i64, (Arc<ChainSettings>, Endpoint))| {
-        let bitcoin = || {
-            let blocks = BitcoinBlocks::new(endpoint.clone(), settings.confirmations);
-            Reader::Bitcoin(CoinTracker { blocks, database: database.clone(), follower: id })
-        };
-        let source = Source::new(endpoint.clone(), &settings)
-            .map(Box::new)
-            .map_or_else(bitcoin, Reader::Other);
-        metrics.add_follower(settings.chain, endpoint.name());
-        Follower {
+    let mut followers = Vec::new();
+    for (id, (settings, endpoint)) in ids.into_iter().zip(configured) {
+        metrics.note_block(settings.chain, endpoint.name(), 0, true);
+        followers.push(Follower {
             id,
+            reader: Reader::new(id, &endpoint, &settings, database),
             endpoint,
             settings,
-            source,
             progress: watch::Sender::default(),
             failures: 0,
             last_head: None,
             unreadable: UnreadableBlocks::default(),
-        }
-    };
-
-    Ok(ids.into_iter().zip(all).map(follower).collect())
+        });
+    }
+    Ok(followers)
 }
 
 /// Applies each chain's `skip_to_block`. That cannot be undone, so a quorum must have the block.
@@ -141,17 +153,18 @@ pub(super) async fn skip_blocks(
     database: &Database,
 ) -> Result<(), RunError> {
     for (settings, endpoints) in chains.iter() {
-        let (chain, height) = (settings.chain, settings.skip_to_block);
+        let chain = settings.chain;
+        let height = settings.skip_to_block;
         let extent = database.transact(move |tx| ledger::extent(tx, chain)).await?;
-        let Some(extent) = extent.filter(|it| it.final_height.saturating_add(1) < height) else {
+        let Some(extent) = extent else { continue };
+        if height <= extent.final_height.saturating_add(1) {
             continue;
-        };
+        }
 
-        let own = followers.iter().filter(|it| it.settings.chain == chain);
-        let heads = join_all(own.map(|it| it.source.head())).await;
-        if heads.iter().flatten().filter(|it| it.final_height >= height).count()
-            < endpoints.quorum()
-        {
+        let of_chain = followers.iter().filter(|follower| follower.settings.chain == chain);
+        let heads = join_all(of_chain.map(|follower| follower.reader.head())).await;
+        let votes = heads.iter().flatten().filter(|head| head.final_height >= height).count();
+        if votes < endpoints.quorum() {
             return Err(RunError::Config(format!(
                 "too few endpoints of {chain} have block {height} as a final one; correct skip_to_block"
             )));
@@ -172,7 +185,7 @@ pub(super) async fn skip_blocks(
 impl Follower {
     /// Returns the task that a Bitcoin endpoint needs beside its follower.
     pub(super) fn coin_scanner(&self) -> Option<CoinScanner> {
-        let Reader::Bitcoin(tracker) = &self.source else { return None };
+        let Reader::Bitcoin(tracker) = &self.reader else { return None };
         Some(CoinScanner::new(
             tracker.clone(),
             self.settings.chain,
@@ -181,8 +194,8 @@ impl Follower {
     }
 
     pub(super) fn monitored(&self) -> MonitoredFollower {
-        let (name, settings) = (self.endpoint.name().to_owned(), Arc::clone(&self.settings));
-        MonitoredFollower::new(self.id, name, settings, self.progress.subscribe())
+        let name = self.endpoint.name().to_owned();
+        MonitoredFollower::new(self.id, name, Arc::clone(&self.settings), self.progress.subscribe())
     }
 
     /// Changes its view of the chain in the journal.
@@ -192,7 +205,8 @@ impl Follower {
         directory: &Arc<Directory>,
         change: impl FnOnce(&Tx<'_>, FollowerContext<'_>) -> Result<(), JournalError> + Send + 'static,
     ) -> Result<(), JournalError> {
-        let (follower, directory) = (self.id, Arc::clone(directory));
+        let follower = self.id;
+        let directory = Arc::clone(directory);
         let write = watcher.write(move |tx| {
             change(tx, FollowerContext { follower, directory: &directory, now_ms: now_ms() })
         });
@@ -213,65 +227,80 @@ impl Follower {
         Ok(Wait::None)
     }
 
-    /// Reads the next blocks, or removes one after a reorg.
+    /// Reads the endpoint's head, and then its next blocks. After a reorg, removes one instead.
     async fn follow(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
-        let (id, chain, pause) = (self.id, self.settings.chain, self.settings.poll_interval);
         self.endpoint.check_identity().await?;
-        let mut head = self.source.head().await?;
+        let mut head = self.reader.head().await?;
         if head.height > MAX_HEIGHT {
             return Err(self.endpoint.invalid("impossible block height").into());
         }
 
-        let (height, start) = (head.height, self.settings.start_block.unwrap_or(head.height));
+        let id = self.id;
+        let height = head.height;
+        let start = self.settings.start_block.unwrap_or(height);
         let position = watcher.database.transact(move |tx| {
             Ok((followers::cursor(tx, id, start)?, blocks::hash_at(tx, id, height)?))
         });
-        let (mut cursor, known_head) = position.await?;
+        let (cursor, stored_head_hash) = position.await?;
         if let Some(earlier) = self.last_head.take() {
             head.keep_unread_final_block(earlier, cursor.next);
         }
         self.last_head = Some(head.clone());
 
-        let directory = watcher.directories.get(chain);
-        self.progress.send_modify(|it| {
-            it.height = cursor.next.saturating_sub(1);
-            it.final_height = cursor.final_height;
-            it.loading_since =
-                directory.is_none().then(|| it.loading_since.unwrap_or_else(Instant::now));
+        let directory = watcher.directories.get(self.settings.chain);
+        self.progress.send_modify(|progress| {
+            progress.height = cursor.next.saturating_sub(1);
+            progress.final_height = cursor.final_height;
+            if directory.is_some() {
+                progress.loading_since = None;
+            } else {
+                progress.loading_since.get_or_insert_with(Instant::now);
+            }
         });
-        let Some(directory) = directory else { return Ok(Wait::For(pause)) };
+        let Some(directory) = directory else { return Ok(Wait::For(self.settings.poll_interval)) };
 
-        if let Some(known) = known_head {
-            if head.hash.as_ref().is_some_and(|hash| known != *hash) {
+        // Even without a new height, the head may have been replaced, or finality may have advanced.
+        if let Some(stored_hash) = stored_head_hash {
+            if head.hash.as_ref().is_some_and(|hash| *hash != stored_hash) {
                 return self.roll_back(watcher, &directory).await;
             }
             if head.final_height > cursor.final_height {
                 let head = head.clone();
-                self.change(watcher, &directory, move |tx, it| blocks::confirm(tx, it, &head))
-                    .await?;
+                let confirm = self.change(watcher, &directory, move |tx, context| {
+                    blocks::confirm(tx, context, &head)
+                });
+                confirm.await?;
             }
         }
 
-        let last = height.min(cursor.next.saturating_add(STEP_HEIGHTS));
-        let heights = if cursor.next <= last {
-            self.source.heights(cursor.next, last).await?
-        } else {
-            Vec::new()
-        };
-        let is_behind = last < height && !heights.is_empty();
+        self.read_blocks(watcher, &directory, cursor, &head).await
+    }
 
-        let prefetch = if matches!(self.source, Reader::Bitcoin(_)) {
-            1
-        } else {
-            self.settings.concurrent_blocks
+    /// Stores the blocks from the cursor towards the head, up to the first of another branch.
+    async fn read_blocks(
+        &mut self,
+        watcher: &Watcher,
+        directory: &Arc<Directory>,
+        mut cursor: FollowerCursor,
+        head: &Head,
+    ) -> Result<Wait, StepError> {
+        let last = head.height.min(cursor.next.saturating_add(STEP_HEIGHTS));
+        let heights = self.reader.heights(cursor.next, last).await?;
+        let reaches_head = last == head.height || heights.is_empty();
+
+        let concurrency = match self.reader {
+            // Each block adds the coins that the next one may spend.
+            Reader::Bitcoin(_) => 1,
+            Reader::Other(_) => self.settings.concurrent_blocks,
         };
         let reads: Vec<_> =
-            heights.into_iter().map(|it| self.source.block(it, &directory)).collect();
-        let mut reads = stream::iter(reads).buffered(prefetch);
+            heights.into_iter().map(|height| self.reader.block(height, directory)).collect();
+        let mut reads = stream::iter(reads).buffered(concurrency);
 
         while let Some(block) = reads.next().await {
             let block = block?;
-            if block.height > MAX_HEIGHT || block.parent_height >= cursor.next.max(1) {
+            let height = block.height;
+            if height > MAX_HEIGHT || block.parent_height >= cursor.next.max(1) {
                 let cause = format_args!(
                     "it lacks the blocks from {} on; use one that has them",
                     cursor.next
@@ -279,48 +308,67 @@ impl Follower {
                 return Err(self.endpoint.invalid(cause).into());
             }
             if cursor.tip.is_some_and(|tip| tip != block.parent) {
-                return self.roll_back(watcher, &directory).await;
+                return self.roll_back(watcher, directory).await;
             }
 
-            let (read, head) = (block.height, head.clone());
-            let alert = match self.unreadable.handle(&block) {
-                BlockHandling::Reread => {
-                    let cause = format_args!("block {read} has an unreadable transaction");
-                    return Err(self.endpoint.invalid(cause).into());
-                }
-                BlockHandling::Apply => None,
-                BlockHandling::ApplyAndAlert => {
-                    Some(events::unreadable(&directory, self.endpoint.name(), &block, now_ms()))
-                }
-            };
-            let withheld = self.unreadable.take_withheld();
-            let summary =
-                withheld.map(|all| events::withheld(chain, self.endpoint.name(), &all, now_ms()));
+            let alerts =
+                unreadable_alerts(&mut self.unreadable, &self.endpoint, directory, &block)?;
             if !block.unreadable.is_empty() {
-                watcher.metrics.note_unreadable(chain);
+                watcher.metrics.note_unreadable(directory.chain);
             }
 
-            (cursor.next, cursor.tip) = (read.saturating_add(1), Some(block.hash.clone()));
-            let apply = self.change(watcher, &directory, move |tx, context| {
+            cursor.next = height.saturating_add(1);
+            cursor.tip = Some(block.hash.clone());
+            let head = head.clone();
+            let apply = self.change(watcher, directory, move |tx, context| {
                 blocks::apply(tx, context, &block, &head)?;
-                alert.iter().chain(&summary).try_for_each(|alert| outbox::queue(tx, alert))
+                alerts.iter().try_for_each(|alert| outbox::queue(tx, alert))
             });
             apply.await?;
 
-            watcher.metrics.advance(chain, self.endpoint.name(), read, !is_behind);
+            watcher.metrics.note_block(directory.chain, self.endpoint.name(), height, reaches_head);
             self.failures = 0;
-            self.progress.send_modify(|it| {
-                (it.height, it.read_at) = (read, Some(Instant::now()));
-                it.caught_up_at = (!is_behind).then(Instant::now).or(it.caught_up_at);
+            self.progress.send_modify(|progress| {
+                progress.height = height;
+                progress.read_at = Some(Instant::now());
+                if reaches_head {
+                    progress.caught_up_at = Some(Instant::now());
+                }
             });
         }
 
-        if is_behind {
+        if !reaches_head {
             return Ok(Wait::None);
         }
-        self.progress.send_modify(|it| it.caught_up_at = Some(Instant::now()));
-        Ok(Wait::For(pause))
+        self.progress.send_modify(|progress| progress.caught_up_at = Some(Instant::now()));
+        Ok(Wait::For(self.settings.poll_interval))
     }
+}
+
+/// Returns the alerts about unreadable transactions that are due with a block. Fails if the block
+/// should first be read again.
+fn unreadable_alerts(
+    unreadable: &mut UnreadableBlocks,
+    endpoint: &Endpoint,
+    directory: &Directory,
+    block: &Block,
+) -> Result<Vec<AuditEntry>, RpcError> {
+    let mut alerts = Vec::new();
+    match unreadable.handle(block) {
+        BlockHandling::Reread => {
+            let cause = format_args!("block {} has an unreadable transaction", block.height);
+            return Err(endpoint.invalid(cause));
+        }
+        BlockHandling::Apply => {}
+        BlockHandling::ApplyAndAlert => {
+            alerts.push(events::unreadable(directory, endpoint.name(), block, now_ms()));
+        }
+    }
+
+    if let Some(withheld) = unreadable.take_withheld() {
+        alerts.push(events::withheld(directory.chain, endpoint.name(), &withheld, now_ms()));
+    }
+    Ok(alerts)
 }
 
 impl Task for Follower {
@@ -330,12 +378,13 @@ impl Task for Follower {
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
         let result = self.follow(watcher).await;
+        let error = result.as_ref().err().map(ToString::to_string);
         self.failures = if result.is_ok() { 0 } else { self.failures.saturating_add(1) };
-        self.progress.send_modify(|it| it.error = result.as_ref().err().map(ToString::to_string));
+        self.progress.send_modify(|progress| progress.error = error);
         result
     }
 
-    fn retry_pause(&self) -> Duration {
+    fn retry_pause(&self, _: Duration, _: &StepError) -> Duration {
         RETRY_PAUSE
             .min(self.settings.poll_interval)
             .saturating_mul(self.failures)

@@ -1,6 +1,6 @@
 //! The watcher's metrics, and the periodic work that they depend on.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -78,10 +78,11 @@ pub(super) struct WatcherMetrics(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// The height of each chain and endpoint, and the time at which it was last the newest.
-    followers: BTreeMap<(String, String), (u64, u64)>,
+    /// By chain and endpoint.
+    followers: BTreeMap<(String, String), FollowerMetrics>,
     addresses: BTreeMap<String, usize>,
     outflows: BTreeMap<String, OutflowCounts>,
+    /// The time of the last disagreement, or zero, for every configured chain.
     disagreements: Vec<(String, u64)>,
     /// The time of the last unreadable transaction on each chain.
     unreadable: BTreeMap<String, u64>,
@@ -93,27 +94,33 @@ struct State {
     without_rotation: BTreeSet<String>,
 }
 
-impl WatcherMetrics {
-    pub(super) fn add_follower(&self, chain: Chain, endpoint: &str) {
-        self.advance(chain, endpoint, 0, true);
-    }
+#[derive(Debug, Default)]
+struct FollowerMetrics {
+    height: u64,
+    /// The last time at which it had its endpoint's newest block.
+    caught_up_ms: u64,
+}
 
-    pub(super) fn advance(&self, chain: Chain, endpoint: &str, height: u64, is_newest: bool) {
-        let mut state = self.state();
-        let known = state.followers.entry((chain.to_string(), endpoint.to_owned())).or_default();
-        *known = (height, if is_newest { now_ms() } else { known.1 });
+impl WatcherMetrics {
+    pub(super) fn note_block(&self, chain: Chain, endpoint: &str, height: u64, is_newest: bool) {
+        let mut state = self.0.lock();
+        let follower = state.followers.entry((chain.to_string(), endpoint.to_owned())).or_default();
+        follower.height = height;
+        if is_newest {
+            follower.caught_up_ms = now_ms();
+        }
     }
 
     pub(super) fn note_unreadable(&self, chain: Chain) {
-        self.state().unreadable.insert(chain.to_string(), now_ms());
+        self.0.lock().unreadable.insert(chain.to_string(), now_ms());
     }
 
     pub(super) fn set_addresses(&self, chain: Chain, count: usize) {
-        self.state().addresses.insert(chain.to_string(), count);
+        self.0.lock().addresses.insert(chain.to_string(), count);
     }
 
     pub(super) fn set_unwatched(&self, wallets: Vec<String>) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         if state.unwatched != wallets && !wallets.is_empty() {
             tracing::warn!(
                 target: LOG_TARGET,
@@ -125,27 +132,27 @@ impl WatcherMetrics {
     }
 
     pub(super) fn set_delegated(&self, chain: Chain, count: usize) {
-        self.state().delegated.insert(chain, count);
+        self.0.lock().delegated.insert(chain, count);
     }
 
     pub(super) fn set_books(&self, newest: &BooksPage) {
-        self.state().books.clone_from(&newest.chains);
+        self.0.lock().books.clone_from(&newest.chains);
     }
 
     pub(super) fn note_rotation_off(&self, chain: Chain) {
-        self.state().without_rotation.insert(chain.to_string());
+        self.0.lock().without_rotation.insert(chain.to_string());
     }
 
     pub(super) fn set_freeze_pending(&self, is_pending: bool) {
-        self.state().is_freeze_pending = is_pending;
+        self.0.lock().is_freeze_pending = is_pending;
     }
 
     pub(super) fn fill(&self, recorder: &Recorder, scrape: &mut Scrape) {
-        let state = self.state();
-        for ((chain, endpoint), (height, caught_up_ms)) in &state.followers {
+        let state = self.0.lock();
+        for ((chain, endpoint), follower) in &state.followers {
             let labels = [("chain", chain.as_str()), ("endpoint", endpoint.as_str())];
-            scrape.put(&HEIGHT, &labels, *height);
-            scrape.put(&CAUGHT_UP, &labels, Milliseconds(*caught_up_ms));
+            scrape.put(&HEIGHT, &labels, follower.height);
+            scrape.put(&CAUGHT_UP, &labels, Milliseconds(follower.caught_up_ms));
         }
 
         for (chain, disagreed_ms) in &state.disagreements {
@@ -158,10 +165,11 @@ impl WatcherMetrics {
             scrape.put(&UNSIGNED, &labels, u64::from(counts.unsigned));
             scrape.put(&UNVERIFIED, &labels, u64::from(counts.unverified));
             scrape.put(&UNDECIDED, &labels, u64::from(counts.undecided));
-            let books = state.books.iter().find(|it| it.chain == *chain);
-            scrape.put(&BOOKED, &labels, Milliseconds(books.map_or(0, |it| it.block_ms)));
+
+            let books = state.books.iter().find(|books| books.chain == *chain);
+            scrape.put(&BOOKED, &labels, Milliseconds(books.map_or(0, |books| books.block_ms)));
             if !state.without_rotation.contains(chain) {
-                let reconciled_ms = books.and_then(|it| it.reconciled_ms);
+                let reconciled_ms = books.and_then(|books| books.reconciled_ms);
                 scrape.put(&RECONCILED, &labels, Milliseconds(reconciled_ms.unwrap_or(0)));
             }
         }
@@ -172,10 +180,6 @@ impl WatcherMetrics {
         if let Some(sinks) = recorder.sinks() {
             sinks.report(scrape);
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock()
     }
 }
 
@@ -209,12 +213,14 @@ impl Task for Housekeeper {
             self.pruned_at = Some(Instant::now());
             database.transact(move |tx| outflows::prune(tx, now_ms)).await?;
         }
+
         let since_ms = now_ms.saturating_sub(ALERT_WINDOW_MS);
         let read = database
             .transact(move |tx| Ok((outflows::counts(tx, since_ms)?, blocks::disagreements(tx)?)));
         let (outflows, disagreements) = read.await?;
-        let mut state = watcher.metrics.state();
-        (state.outflows, state.disagreements) = (outflows, disagreements);
+        let mut state = watcher.metrics.0.lock();
+        state.outflows = outflows;
+        state.disagreements = disagreements;
         Ok(Wait::For(INTERVAL))
     }
 }

@@ -1,5 +1,8 @@
 //! Finds the request that explains an outflow. The coordinator only supplies candidates: their
 //! content is checked against their ids here, and the nodes' logs decide afterwards.
+//!
+//! A request and an outflow find each other by a *fingerprint*, a hash of the transaction. The
+//! journal has an index of the requests' fingerprints, which each *pass* brings up to date.
 
 use std::time::{Duration, Instant};
 
@@ -62,8 +65,11 @@ fn txid_of(chain: Chain, wallet: &Wallet, psbt: &[u8]) -> Option<String> {
 /// Returns the fingerprint of the transaction that a request's signature allows.
 async fn fingerprint_of(client: &Client, intent: &Intent) -> Result<Option<Digest>, Error> {
     let Ok(chain) = Chain::parse(&intent.chain) else { return Ok(None) };
-    let (family, raw) = (chain.family(), transaction_of(&intent.raw_tx));
-    let is_unsigned = PayloadKind::of(&intent.raw_tx).is_some_and(|it| it != PayloadKind::Attempt);
+    let family = chain.family();
+    let raw = transaction_of(&intent.raw_tx);
+    // A transfer is never signed itself; only its attempts are.
+    let is_unsigned =
+        PayloadKind::of(&intent.raw_tx).is_some_and(|kind| kind != PayloadKind::Attempt);
     if is_unsigned || is_text(family, raw) {
         return Ok(None);
     }
@@ -71,53 +77,76 @@ async fn fingerprint_of(client: &Client, intent: &Intent) -> Result<Option<Diges
     Ok(match family {
         Family::Ethereum if is_message(family, raw) => {
             let wallet = optional(client.reported_wallet(&intent.wallet).await)?;
-            let transfers = wallet.and_then(|it| it.decode(raw).ok()).map(|it| it.transfers);
-            match transfers.as_deref() {
-                Some([it]) if it.kind == Kind::Erc20Transfer => {
-                    Some(transfer_fingerprint(chain, (it.asset, it.amount), (it.from, it.to)))
-                }
-                _ => None,
-            }
+            wallet.and_then(|wallet| token_transfer_in(chain, &wallet, raw))
         }
         Family::Ethereum => Some(fingerprint(chain, alloy_primitives::keccak256(raw).as_slice())),
         Family::Bitcoin => {
-            let id = wallet_id(&intent.wallet);
-            let mut txid =
-                optional(client.reported_wallet(id).await)?.and_then(|it| txid_of(chain, &it, raw));
-            if txid.is_none() {
-                // The client keeps a wallet's first key and path.
-                let current = client.reported_wallets().await?.into_iter().find(|it| it.id == id);
-                txid = current.and_then(|it| txid_of(chain, &it, raw));
-            }
+            let txid = find_txid(client, chain, wallet_id(&intent.wallet), raw).await?;
             txid.map(|txid| fingerprint(chain, txid.as_bytes()))
         }
         _ => Some(fingerprint(chain, raw)),
     })
 }
 
+/// Returns the fingerprint of the token transfer that a message lets another account send.
+fn token_transfer_in(chain: Chain, wallet: &Wallet, message: &[u8]) -> Option<Digest> {
+    match wallet.decode(message).ok()?.transfers.as_slice() {
+        [transfer] if transfer.kind == Kind::Erc20Transfer => {
+            let value = (transfer.asset, transfer.amount);
+            Some(transfer_fingerprint(chain, value, (transfer.from, transfer.to)))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the txid of a PSBT of the wallet with this id.
+async fn find_txid(
+    client: &Client,
+    chain: Chain,
+    id: &str,
+    psbt: &[u8],
+) -> Result<Option<String>, Error> {
+    if let Some(cached) = optional(client.reported_wallet(id).await)?
+        && let Some(txid) = txid_of(chain, &cached, psbt)
+    {
+        return Ok(Some(txid));
+    }
+
+    // The client keeps a wallet's first key and path, which may have changed.
+    let current = client.reported_wallets().await?.into_iter().find(|wallet| wallet.id == id);
+    Ok(current.and_then(|wallet| txid_of(chain, &wallet, psbt)))
+}
+
+/// Returns a request's entry in the index, if it can cause an outflow.
 async fn index_entry(client: &Client, status: &Status) -> Result<Option<IndexedRequest>, Error> {
-    let signed = SignedIntent::decode(&status.signed_intent);
-    let (Ok(signed), false) = (signed, status.state == State::Denied) else { return Ok(None) };
-    let (id, sender) = (signed.digest(), signed.intent().wallet.clone());
-    let &Intent { key_id, created_ms, .. } = signed.intent();
-    let fingerprint = fingerprint_of(client, signed.intent()).await?;
-    Ok(fingerprint.map(|fingerprint| IndexedRequest {
+    if status.state == State::Denied {
+        return Ok(None);
+    }
+    let Ok(signed) = SignedIntent::decode(&status.signed_intent) else { return Ok(None) };
+    let intent = signed.intent();
+    let Some(fingerprint) = fingerprint_of(client, intent).await? else { return Ok(None) };
+
+    Ok(Some(IndexedRequest {
         fingerprint,
-        id,
-        sender,
-        key_id,
-        created_ms,
+        id: signed.digest(),
+        sender: intent.wallet.clone(),
+        key_id: intent.key_id,
+        created_ms: intent.created_ms,
     }))
 }
 
 /// Indexes the requests since the last pass; the first pass reads all.
 async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<(), StepError> {
-    let (client, database) = (&watcher.cluster.client, &watcher.database);
+    let client = &watcher.cluster.client;
+    let database = &watcher.database;
     let mut newest_ms = database.transact(|tx| request_index::indexed_until(tx, 0)).await?;
     let mut query = Query::default();
-    (query.from_ms, query.limit) = (newest_ms.saturating_sub(overlap_ms), PAGE_SIZE);
+    query.from_ms = newest_ms.saturating_sub(overlap_ms);
+    query.limit = PAGE_SIZE;
+
     loop {
-        let (page, mut entries) = (client.list_page(&query).await?, Vec::new());
+        let page = client.list_page(&query).await?;
+        let mut entries = Vec::new();
         for status in &page.requests {
             newest_ms = newest_ms.max(status.created_ms.min(now_ms()));
             entries.extend(index_entry(client, status).await?);
@@ -133,11 +162,14 @@ async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<(), StepEr
 
 /// Indexes the attempts with an outflow's transaction hash. Lists of requests omit attempts.
 async fn index_attempts(watcher: &Watcher, outflow: &Outflow) -> Result<(), StepError> {
-    let (client, hash) = (&watcher.cluster.client, &outflow.movement.transaction);
+    let client = &watcher.cluster.client;
+    let hash = &outflow.movement.transaction;
     let mut query = TransferQuery::default();
+    query.transaction_hash.clone_from(hash);
     // Every transfer of a batch lists the attempt.
-    (query.transaction_hash, query.limit) = (hash.clone(), 1);
+    query.limit = 1;
     let transfers = optional(client.list_transfers(&query).await)?.map(|page| page.transfers);
+
     let mut entries = Vec::new();
     for attempt in transfers.into_iter().flatten().flat_map(|transfer| transfer.attempts) {
         // A guardian is not told hashes that are signatures.
@@ -152,25 +184,35 @@ async fn index_attempts(watcher: &Watcher, outflow: &Outflow) -> Result<(), Step
 /// Returns whether a request is for an outflow's address. An EVM transaction does not name its
 /// sender, and a Solana message may have several.
 async fn is_sender(watcher: &Watcher, outflow: &Outflow, selector: &str) -> Result<bool, Error> {
-    let address = &outflow.movement.address;
-    let directory = watcher.directories.get(outflow.chain);
-    let own = directory.as_ref().and_then(|it| WalletSelector::parse(it.account(address)?).ok());
-    let named = WalletSelector::parse(selector).ok();
-    let is_same = own.zip(named).is_some_and(|(a, b)| (a.wallet, a.child) == (b.wallet, b.child));
-    if is_same || outflow.chain.family() == Family::Bitcoin {
+    // A txid covers the coins that it spends.
+    if outflow.chain.family() == Family::Bitcoin {
         return Ok(true);
     }
+
+    let address = &outflow.movement.address;
+    if let Some(directory) = watcher.directories.get(outflow.chain)
+        && let Some(account) = directory.account(address)
+        && let Ok(own) = WalletSelector::parse(account)
+        && let Ok(named) = WalletSelector::parse(selector)
+        && own.wallet == named.wallet
+        && own.child == named.child
+    {
+        return Ok(true);
+    }
+
     // The wallet may have another id by now.
-    Ok(optional(watcher.cluster.client.reported_wallet(selector).await)?
-        .is_some_and(|it| it.address == *address))
+    let wallet = optional(watcher.cluster.client.reported_wallet(selector).await)?;
+    Ok(wallet.is_some_and(|wallet| wallet.address == *address))
 }
 
 /// Returns the indexed request that is most likely to have been signed.
 async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Finding>, StepError> {
     let Some(directory) = watcher.directories.get(outflow.chain) else { return Ok(None) };
-    let (owned, quorum) = (outflow.clone(), directory.quorum);
+    let owned = outflow.clone();
+    let quorum = directory.quorum;
     let candidates =
         watcher.database.transact(move |tx| request_index::candidates(tx, &owned, quorum)).await?;
+
     let mut fallback = None;
     for IndexedRequest { fingerprint, id, sender, .. } in candidates.requests {
         if !is_sender(watcher, outflow, &sender).await? {
@@ -186,6 +228,7 @@ async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Findi
             Some(_) => {}
         }
     }
+
     // A contested request may be the released retry of a failed one.
     Ok(if candidates.is_contested { Some(postponed(outflow)) } else { fallback })
 }
@@ -203,7 +246,7 @@ async fn look_up(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Finding>
     let movement = &outflow.movement;
     let expected = &watcher.settings.expected_spenders;
     let is_expected =
-        |caller: &String| Address::parse(caller).is_ok_and(|it| expected.contains(&it));
+        |caller: &String| Address::parse(caller).is_ok_and(|address| expected.contains(&address));
     match movement.kind {
         MovementKind::Opaque => return Ok(Some(Finding::Opaque)),
         // Nodes never sign an authorisation.
@@ -211,6 +254,7 @@ async fn look_up(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Finding>
         _ if movement.callers.iter().any(is_expected) => return Ok(Some(Finding::Expected)),
         _ => {}
     }
+
     let found = best_match(watcher, outflow).await?;
     if matches!(found, Some(Finding::Matched { .. })) || movement.kind != MovementKind::Transaction
     {
@@ -266,7 +310,8 @@ impl Task for Matcher {
 
         let lookups: Vec<_> = new.iter().map(|outflow| look_up(watcher, outflow)).collect();
         let mut results = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS);
-        let (mut unmatched, mut failure) = (Vec::new(), None);
+        let mut unmatched = Vec::new();
+        let mut failure = None;
         for outflow in &new {
             match results.next().await {
                 Some(Ok(Some(finding))) => record(watcher, outflow.clone(), finding).await?,
@@ -275,6 +320,7 @@ impl Task for Matcher {
             }
         }
 
+        // No alert is raised before a wider pass has looked for a request that was stored late.
         if !unmatched.is_empty() {
             index_requests(watcher, ALERT_OVERLAP_MS).await?;
         }
@@ -282,6 +328,10 @@ impl Task for Matcher {
             let finding = best_match(watcher, outflow).await?.unwrap_or(Finding::Unsigned);
             record(watcher, outflow.clone(), finding).await?;
         }
-        failure.map_or(Ok(Wait::None), Err)
+
+        match failure {
+            Some(error) => Err(error),
+            None => Ok(Wait::None),
+        }
     }
 }

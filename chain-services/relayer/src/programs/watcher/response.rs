@@ -26,6 +26,7 @@ const LOG_TARGET: &str = "quorate_relayer::watcher::response";
 /// The time in which a freeze can be delivered, in milliseconds.
 const FREEZE_LIFETIME_MS: u64 = 86_400_000;
 
+/// The task that answers unsigned outflows.
 pub(super) struct Responder {
     /// Each chain with the number of endpoints that must agree.
     quorums: Vec<(Chain, usize)>,
@@ -47,7 +48,8 @@ fn is_frozen(info: &ClusterInfo, threshold: usize) -> bool {
 
 impl Responder {
     pub(super) fn new(chains: &Chains, open_incident: OpenIncident) -> Self {
-        let quorums = chains.endpoints().map(|(chain, it)| (chain, it.quorum())).collect();
+        let quorums =
+            chains.endpoints().map(|(chain, endpoints)| (chain, endpoints.quorum())).collect();
         Self { quorums, open_incident, undelivered: None }
     }
 
@@ -75,8 +77,11 @@ impl Responder {
     }
 
     async fn sign_freeze(watcher: &Watcher) -> Result<SignedStatement, Error> {
-        let (cluster, issued_ms, mut nonce) = (&watcher.cluster, now_ms(), [0; 16]);
+        let cluster = &watcher.cluster;
+        let issued_ms = now_ms();
+        let mut nonce = [0; 16];
         getrandom::fill(&mut nonce).map_err(unavailable)?;
+
         let common = StatementHeader {
             cluster: cluster.client.cluster_id().to_owned(),
             person: cluster.id.clone(),
@@ -96,6 +101,7 @@ impl Responder {
         self.undelivered.take_if(|freeze| {
             freeze.statement().common().check_time(now_ms(), MAX_SKEW_MS).is_err()
         });
+
         let statement = match &self.undelivered {
             Some(statement) => statement.clone(),
             None => {
@@ -146,8 +152,11 @@ impl Task for Responder {
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
         let quorums = self.quorums.clone();
         let read = watcher.database.transact(move |tx| {
-            let of_chain = |(chain, quorum)| outflows::unanswered(tx, chain, quorum);
-            Ok(quorums.into_iter().map(of_chain).collect::<Result<Vec<_>, _>>()?.concat())
+            let mut unsigned = Vec::new();
+            for (chain, quorum) in quorums {
+                unsigned.extend(outflows::unanswered(tx, chain, quorum)?);
+            }
+            Ok(unsigned)
         });
         let unsigned = read.await?;
         watcher.metrics.set_freeze_pending(watcher.settings.freeze && !unsigned.is_empty());
@@ -164,9 +173,9 @@ impl Task for Responder {
                 "move the remaining funds if the key has leaked; a quorum lifts the freeze",
             );
         let answer = watcher.write(move |tx| {
-            unsigned
-                .iter()
-                .try_for_each(|it| outflows::set_state(tx, &it.id, MovementState::Answered))?;
+            for outflow in &unsigned {
+                outflows::set_state(tx, &outflow.id, MovementState::Answered)?;
+            }
             if has_frozen { outbox::queue(tx, &event) } else { Ok(()) }
         });
         answer.await?;

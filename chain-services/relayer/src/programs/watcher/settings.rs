@@ -57,17 +57,17 @@ pub(crate) struct BookSettings {
 impl BookSettings {
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let calls = reader.integer(BOOKS, "calls_per_day", Some(25_000), 0, 10_000_000);
-        // The two defaults differ only if the key is missing.
-        let with_off = reader.flag(BOOKS, "rotation", false);
-        let with_on = with_off.and_then(|_| reader.flag(BOOKS, "rotation", true));
+        let rotation = optional_flag(reader, BOOKS, "rotation");
         let interval = reader.duration(BOOKS, "scan_interval", DAY_MS / 2, 1_000, 30 * DAY_MS);
-        let token = |text: &str| Asset::parse(text).ok().filter(|it| *it != Asset::Native);
-        let rebasing = list(reader, (BOOKS, "rebasing"), "tokens as in the policy", token);
+
+        let token = |text: &str| Asset::parse(text).ok().filter(|asset| *asset != Asset::Native);
+        let rebasing = list(reader, BOOKS, "rebasing", "tokens as in the policy", token);
         let key = |text: &str| hex::decode(text).ok()?.try_into().ok();
-        let keys = list(reader, (BOOKS, "earlier_keys"), "public keys in hexadecimal", key);
+        let keys = list(reader, BOOKS, "earlier_keys", "public keys in hexadecimal", key);
+
         Some(Self {
             calls_per_day: u32::try_from(calls?).ok()?,
-            rotation: (with_on == with_off).then_some(with_on?),
+            rotation: rotation?,
             scan_interval: Duration::from_millis(interval?),
             rebasing: rebasing?,
             earlier_keys: keys?.into_iter().collect(),
@@ -82,10 +82,12 @@ impl WatchSettings {
             reader.complain("audit", "enabled", "a watcher needs its log; remove audit.enabled");
         }
 
-        let revoker = reader.has_table("revoke").then(|| {
+        let revoker = if reader.has_table("revoke") {
             let key = reader.text("revoke", "key", None).map(|key| base.join(key));
             crate::programs::settings::identifier(reader, "revoke", "initiator").zip(key)
-        });
+        } else {
+            None
+        };
 
         let freeze = reader.flag(TABLE, "freeze", false);
         let incidents = reader.text(TABLE, "incidents", Some(""));
@@ -94,16 +96,16 @@ impl WatchSettings {
         let lookahead = reader.integer(TABLE, "lookahead", Some(100_000), 1, 2_000_000);
 
         let wallet = |text: &str| WalletId::parse(text).ok().map(|id| id.to_string());
-        let ignored_wallets = list(reader, (TABLE, "ignore_wallets"), "wallet ids", wallet);
-        let rekeyed_wallets = list(reader, (TABLE, "rekeyed_wallets"), "wallet ids", wallet);
+        let ignored_wallets = list(reader, TABLE, "ignore_wallets", "wallet ids", wallet);
+        let rekeyed_wallets = list(reader, TABLE, "rekeyed_wallets", "wallet ids", wallet);
         let address = |text: &str| Address::parse(text).ok();
         let spenders =
-            list(reader, (TABLE, "expected_spenders"), "addresses with their checksum", address);
+            list(reader, TABLE, "expected_spenders", "addresses with their checksum", address);
         let books = BookSettings::read(reader);
 
         Some(Self {
             audit: audit?,
-            revoker: revoker.flatten(),
+            revoker,
             freeze: freeze?,
             incidents: match incidents?.as_str() {
                 "" => journal.with_file_name("incidents"),
@@ -120,9 +122,19 @@ impl WatchSettings {
     }
 }
 
+/// Reads a flag without a default. Returns `None` if it is invalid, and `Some(None)` if missing.
+fn optional_flag(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<Option<bool>> {
+    // The two defaults give different values only if the key is missing.
+    let or_off = reader.flag(table, key, false)?;
+    let or_on = reader.flag(table, key, true)?;
+    Some(if or_off == or_on { Some(or_on) } else { None })
+}
+
+/// Reads a list of texts, each of which `parse` must accept.
 fn list<T: Ord>(
     reader: &mut Reader<'_>,
-    (table, key): (&str, &str),
+    table: &str,
+    key: &str,
     expected: &str,
     parse: impl Fn(&str) -> Option<T>,
 ) -> Option<BTreeSet<T>> {

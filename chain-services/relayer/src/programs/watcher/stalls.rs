@@ -40,6 +40,19 @@ pub(super) struct FollowerProgress {
     pub(super) error: Option<String>,
 }
 
+/// A height, and the time at which the monitor noted it.
+#[derive(Clone, Copy)]
+struct NotedHeight {
+    height: u64,
+    since: Instant,
+}
+
+impl NotedHeight {
+    fn now(height: u64) -> Self {
+        Self { height, since: Instant::now() }
+    }
+}
+
 /// A follower, as the monitor sees it.
 pub(super) struct MonitoredFollower {
     id: i64,
@@ -47,12 +60,11 @@ pub(super) struct MonitoredFollower {
     settings: Arc<ChainSettings>,
     progress: watch::Receiver<FollowerProgress>,
     started_at: Instant,
-    /// A height of the other endpoints that it has yet to reach, and the time at which they had it.
-    target: (u64, Instant),
+    /// A height of the other endpoints that it has yet to reach.
+    target: NotedHeight,
     /// Whether it is too far behind them.
     is_behind: bool,
-    /// Its final height, and the time since which it has had it.
-    finality: (u64, Instant),
+    final_block: NotedHeight,
     /// Whether it is stalled although it reads new blocks.
     lacks_only_finality: bool,
 }
@@ -64,16 +76,15 @@ impl MonitoredFollower {
         settings: Arc<ChainSettings>,
         progress: watch::Receiver<FollowerProgress>,
     ) -> Self {
-        let now = Instant::now();
         Self {
             id,
             endpoint,
             settings,
             progress,
-            started_at: now,
-            target: (0, now),
+            started_at: Instant::now(),
+            target: NotedHeight::now(0),
             is_behind: false,
-            finality: (0, now),
+            final_block: NotedHeight::now(0),
             lacks_only_finality: false,
         }
     }
@@ -87,30 +98,39 @@ impl MonitoredFollower {
         let FollowerProgress { height, final_height, read_at, caught_up_at, loading_since, error } =
             self.progress.borrow().clone();
         self.lacks_only_finality = false;
-        if let Some(since) = loading_since.filter(|_| error.is_none()) {
-            (self.started_at, self.target.1) = (Instant::now(), Instant::now());
-            let cause = "the watcher is still loading its addresses; see its log";
-            return (was_stalled || since.elapsed() > LOADING_PATIENCE).then(|| cause.to_owned());
+
+        // While the addresses are loading, the other waits do not run.
+        if error.is_none()
+            && let Some(since) = loading_since
+        {
+            self.started_at = Instant::now();
+            self.target.since = Instant::now();
+            if was_stalled || since.elapsed() > LOADING_PATIENCE {
+                return Some("the watcher is still loading its addresses; see its log".to_owned());
+            }
+            return None;
         }
 
         let patience = PATIENCE.max(self.settings.poll_interval.saturating_mul(3));
         let block_patience = families::factory(self.settings.chain)
-            .map_or(patience, |it| it.head.stall_after.max(patience));
+            .map_or(patience, |factory| factory.head.stall_after.max(patience));
 
         // A lag ends only with a target that is reached in time, so a steady one is reported once.
-        let is_late = self.target.1.elapsed() > patience;
-        self.is_behind |= is_late;
-        if height >= self.target.0 {
+        let is_late = self.target.since.elapsed() > patience;
+        if height >= self.target.height {
             self.is_behind = is_late && height < reference;
-            self.target = (reference, Instant::now());
+            self.target = NotedHeight::now(reference);
+        } else if is_late {
+            self.is_behind = true;
         }
-        if final_height != self.finality.0 {
-            self.finality = (final_height, Instant::now());
+        if final_height != self.final_block.height {
+            self.final_block = NotedHeight::now(final_height);
         }
 
         // A stall from before a restart lasts until there is progress.
-        let is_overdue = |at: Option<Instant>, limit| {
-            (was_stalled && at.is_none()) || at.unwrap_or(self.started_at).elapsed() > limit
+        let is_overdue = |last: Option<Instant>, limit| match last {
+            Some(last) => last.elapsed() > limit,
+            None => was_stalled || self.started_at.elapsed() > limit,
         };
         let cause = if is_overdue(caught_up_at, patience) {
             "the watcher has not caught up with it"
@@ -118,7 +138,7 @@ impl MonitoredFollower {
             "it is behind the other endpoints"
         } else if is_overdue(read_at, block_patience) {
             "it has no new block"
-        } else if final_height > 0 && self.finality.1.elapsed() > FINALITY_PATIENCE {
+        } else if final_height > 0 && self.final_block.since.elapsed() > FINALITY_PATIENCE {
             self.lacks_only_finality = true;
             "it has no new final block, which delays only the confirmation of deposits"
         } else {
@@ -136,13 +156,14 @@ pub(super) struct StallMonitor {
 }
 
 impl StallMonitor {
+    /// Returns the followers of a follower's chain, including itself.
     fn peers(&self, own: &MonitoredFollower) -> impl Iterator<Item = &MonitoredFollower> {
-        self.followers.iter().filter(|it| it.settings.chain == own.settings.chain)
+        self.followers.iter().filter(|peer| peer.settings.chain == own.settings.chain)
     }
 
     /// Returns the height that a quorum of the other endpoints has, or all of them if they are fewer.
     fn reference(&self, own: &MonitoredFollower) -> u64 {
-        let others = self.peers(own).filter(|it| it.id != own.id);
+        let others = self.peers(own).filter(|peer| peer.id != own.id);
         let mut heights: Vec<u64> = others.map(MonitoredFollower::height).collect();
         heights.sort_unstable();
         heights.into_iter().rev().take(own.settings.rpc.quorum).min().unwrap_or(0)
@@ -150,23 +171,35 @@ impl StallMonitor {
 
     /// Returns an event for each follower that has stalled or recovered since the last call.
     fn changes(&mut self) -> Vec<AuditEntry> {
-        let references: Vec<u64> = self.followers.iter().map(|it| self.reference(it)).collect();
-        let (before, mut causes) = (std::mem::take(&mut self.stalled), Vec::new());
+        let references: Vec<u64> =
+            self.followers.iter().map(|follower| self.reference(follower)).collect();
+
+        let stalled_before = std::mem::take(&mut self.stalled);
+        let mut causes = Vec::new();
         for (follower, reference) in self.followers.iter_mut().zip(references) {
-            let cause = follower.stall(reference, before.contains(&follower.id));
-            self.stalled.extend(cause.is_some().then_some(follower.id));
+            let cause = follower.stall(reference, stalled_before.contains(&follower.id));
+            if cause.is_some() {
+                self.stalled.insert(follower.id);
+            }
             causes.push(cause);
         }
-        let all = self.followers.iter().zip(causes);
-        let changed = all.filter(|(it, cause)| before.contains(&it.id) != cause.is_some());
-        changed.map(|(follower, cause)| self.event(follower, cause)).collect()
+
+        // An event states whether a quorum works, so it needs the new state of all followers.
+        let mut events = Vec::new();
+        for (follower, cause) in self.followers.iter().zip(causes) {
+            if stalled_before.contains(&follower.id) != cause.is_some() {
+                events.push(self.event(follower, cause));
+            }
+        }
+        events
     }
 
+    /// Describes a stall with this cause, or else a recovery.
     fn event(&self, follower: &MonitoredFollower, cause: Option<String>) -> AuditEntry {
         let MonitoredFollower { endpoint, settings, .. } = follower;
-        let working = self.peers(follower).filter(|it| !self.stalled.contains(&it.id)).count();
+        let working = self.peers(follower).filter(|peer| !self.stalled.contains(&peer.id)).count();
         let has_quorum = working >= settings.rpc.quorum;
-        let without_finality = self.peers(follower).filter(|it| it.lacks_only_finality).count();
+        let without_finality = self.peers(follower).filter(|peer| peer.lacks_only_finality).count();
         let effect = if has_quorum {
             "a quorum of endpoints works"
         } else if working.saturating_add(without_finality) >= settings.rpc.quorum {
@@ -202,8 +235,9 @@ impl Task for StallMonitor {
     }
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
-        let (events, stalled) = (self.changes(), self.stalled.clone());
+        let events = self.changes();
         if !events.is_empty() {
+            let stalled = self.stalled.clone();
             let write = watcher.write(move |tx| {
                 stalls::save(tx, &stalled)?;
                 events.iter().try_for_each(|event| outbox::queue(tx, event))

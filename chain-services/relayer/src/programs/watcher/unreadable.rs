@@ -40,17 +40,23 @@ pub(super) struct WithheldAlerts {
 /// The recent blocks with unreadable transactions at one endpoint.
 #[derive(Debug, Default)]
 pub(super) struct UnreadableBlocks {
-    window_start: Option<Instant>,
-    /// The blocks that were applied since then.
-    applied: u32,
+    window: Window,
     /// The number of times that the current block was read again.
     rereads: u32,
-    /// The watched addresses in the blocks that raised an alert in this window.
+    withheld: Option<WithheldAlerts>,
+}
+
+/// The counts that start again after each [`WINDOW`].
+#[derive(Debug, Default)]
+struct Window {
+    start: Option<Instant>,
+    /// The blocks that were applied despite unreadable transactions.
+    applied: u32,
+    /// The watched addresses in the blocks that raised an alert.
     alerted: BTreeSet<Address>,
-    /// The alerts in this window for a new watched address, and the others.
+    /// The alerts for a new watched address, and the others.
     address_alerts: u32,
     other_alerts: u32,
-    withheld: Option<WithheldAlerts>,
 }
 
 impl UnreadableBlocks {
@@ -59,35 +65,39 @@ impl UnreadableBlocks {
             self.rereads = 0;
             return BlockHandling::Apply;
         }
-        if self.window_start.is_none_or(|start| start.elapsed() >= WINDOW) {
-            let (rereads, withheld) = (self.rereads, self.withheld.take());
-            *self =
-                Self { window_start: Some(Instant::now()), rereads, withheld, ..Self::default() };
+
+        if self.window.start.is_none_or(|start| start.elapsed() >= WINDOW) {
+            self.window = Window { start: Some(Instant::now()), ..Window::default() };
         }
-        if self.applied < MAX_DELAYED_BLOCKS && self.rereads < REREADS {
+        if self.window.applied < MAX_DELAYED_BLOCKS && self.rereads < REREADS {
             self.rereads = self.rereads.saturating_add(1);
             return BlockHandling::Reread;
         }
 
         self.rereads = 0;
-        self.applied = self.applied.saturating_add(1);
-        if self.admit_alert(block) {
+        self.window.applied = self.window.applied.saturating_add(1);
+        if self.window.admit_alert(block) {
             return BlockHandling::ApplyAndAlert;
         }
 
-        let (first, since) = (block.height, Instant::now());
-        let all =
-            self.withheld.get_or_insert(WithheldAlerts { count: 0, first, last: first, since });
-        all.count = all.count.saturating_add(1);
-        all.last = block.height;
+        let withheld = self.withheld.get_or_insert_with(|| WithheldAlerts {
+            count: 0,
+            first: block.height,
+            last: block.height,
+            since: Instant::now(),
+        });
+        withheld.count = withheld.count.saturating_add(1);
+        withheld.last = block.height;
         BlockHandling::Apply
     }
 
     /// Returns the withheld alerts once the first of them has waited for a window.
     pub(super) fn take_withheld(&mut self) -> Option<WithheldAlerts> {
-        self.withheld.take_if(|all| all.since.elapsed() >= WINDOW)
+        self.withheld.take_if(|withheld| withheld.since.elapsed() >= WINDOW)
     }
+}
 
+impl Window {
     /// Counts a block's alert, unless it repeats one or exceeds its bound. The bounds are separate,
     /// so that third-party transactions do not delay the alert about a watched address.
     fn admit_alert(&mut self, block: &Block) -> bool {

@@ -36,8 +36,9 @@ enum Evidence {
     UnknownSigner(u32),
     /// The nodes that did not answer could complete the threshold.
     Incomplete,
-    /// With the nodes whose logs start after the request, they could.
+    /// The threshold could be complete with the nodes whose logs start after the request.
     Lost,
+    /// Too few nodes can have signed.
     Absent,
 }
 
@@ -68,8 +69,8 @@ fn weigh(
     answer: &v1::RequestProof,
     younger: &BTreeSet<u32>,
 ) -> Evidence {
-    let is_share = |it: &IndexedEntry| {
-        it.entry.kind == Kind::SHARE && it.entry.request.as_ref() == Some(request)
+    let is_share = |IndexedEntry { entry, .. }: &IndexedEntry| {
+        entry.kind == Kind::SHARE && entry.request.as_ref() == Some(request)
     };
     let signers = entry_times(cluster, answer, is_share);
     let threshold = usize::from(cluster.threshold);
@@ -78,12 +79,15 @@ fn weigh(
     }
 
     // The watcher's cluster file may lack nodes that were enrolled later.
-    let is_unknown = |node: &u32| {
-        *node != 0 && !cluster.nodes.iter().any(|known| u32::from(known.index) == *node)
-    };
-    let unknown = answer.logs.iter().filter(|log| !log.proofs.is_empty()).map(|log| log.node);
+    let mut unknown = BTreeSet::new();
+    for log in &answer.logs {
+        let is_known = cluster.nodes.iter().any(|node| u32::from(node.index) == log.node);
+        if log.node != 0 && !is_known && !log.proofs.is_empty() {
+            unknown.insert(log.node);
+        }
+    }
+
     let mut possible = BTreeSet::from_iter(signers.into_keys().map(u32::from));
-    let unknown = BTreeSet::from_iter(unknown.filter(is_unknown));
     possible.extend(&unknown);
     if let Some(node) = unknown.last()
         && possible.len() >= threshold
@@ -114,7 +118,8 @@ async fn fetch(watcher: &Watcher, request: Digest) -> Result<v1::RequestProof, E
 async fn collect(
     watcher: &Watcher,
     cluster: &ClusterFile,
-    (request, created_ms): (Digest, u64),
+    request: Digest,
+    created_ms: u64,
 ) -> Result<Evidence, Error> {
     let answer = fetch(watcher, request).await?;
     let evidence = weigh(cluster, &request, &answer, &BTreeSet::new());
@@ -123,15 +128,19 @@ async fn collect(
     }
 
     let oldest = fetch(watcher, OLDEST_ENTRY).await?;
-    // An archive can end right after a share whose initiator's clock was ahead.
-    let margin_ms = |first: &IndexedEntry| if first.index > 0 { MAX_SKEW_MS } else { 0 };
-    let is_younger = |it: &IndexedEntry| it.entry.at_ms.saturating_add(margin_ms(it)) >= created_ms;
-    let younger = entry_times(cluster, &oldest, is_younger);
+    let starts_after_request = |first: &IndexedEntry| {
+        // An archive can end right after a share whose initiator's clock was ahead.
+        let margin_ms = if first.index > 0 { MAX_SKEW_MS } else { 0 };
+        first.entry.at_ms.saturating_add(margin_ms) >= created_ms
+    };
+    let younger = entry_times(cluster, &oldest, starts_after_request);
     let younger = younger.into_keys().map(u32::from).collect();
+
     let answer = v1::RequestProof { silent: [answer.silent, oldest.silent].concat(), ..answer };
     Ok(weigh(cluster, &request, &answer, &younger))
 }
 
+/// Collects the evidence about an outflow's request, and records the finding.
 async fn verify(
     watcher: &Watcher,
     cluster: &ClusterFile,
@@ -141,7 +150,8 @@ async fn verify(
     let own = outflow.clone();
     let created_ms =
         watcher.database.transact(move |tx| request_index::requested_ms(tx, &own)).await?;
-    let evidence = collect(watcher, cluster, (request, created_ms)).await.unwrap_or_else(|error| {
+
+    let evidence = collect(watcher, cluster, request, created_ms).await.unwrap_or_else(|error| {
         tracing::debug!(target: LOG_TARGET, %error, "failed to fetch the nodes' logs of a request");
         Evidence::Incomplete
     });
@@ -178,9 +188,11 @@ impl Task for Verifier {
         if matched.is_empty() {
             return Ok(Wait::ForChange);
         }
+
         let cluster =
             watcher.cluster.policy().without_retired_nodes(watcher.cluster.client.cluster());
-        let checks: Vec<_> = matched.into_iter().map(|it| verify(watcher, &cluster, it)).collect();
+        let checks: Vec<_> =
+            matched.into_iter().map(|outflow| verify(watcher, &cluster, outflow)).collect();
         let mut results = stream::iter(checks).buffer_unordered(CONCURRENT_PROOFS);
         while let Some(result) = results.next().await {
             result?;

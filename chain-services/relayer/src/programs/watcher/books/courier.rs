@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use quorate_client::{Ask, Error, Fix};
+use quorate_io::backoff::Backoff;
 use quorate_proto::{
     books::PageHash,
     v1::{NewestPage, PagesQuery, SignedPage, SignedPages},
@@ -22,22 +23,23 @@ use crate::{
     time::now_ms,
 };
 
-/// The longest pause after failures. A coordinator that keeps another watcher's books refuses every
-/// call.
-const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// The pauses after failures. A coordinator that keeps another watcher's books refuses every call.
+const BACKOFF: Backoff = Backoff::new(RETRY_PAUSE, Duration::from_secs(30));
 
 /// The task that sends pages.
 #[derive(Default)]
 pub(crate) struct Courier {
     /// The number of pages that the coordinator has; `None` if that must be found out.
     delivered: Option<u64>,
-    /// The pause after a failure.
-    pause: Duration,
 }
 
-impl Courier {
+impl Task for Courier {
+    fn name(&self) -> String {
+        "delivery of the books".to_owned()
+    }
+
     /// Sends the next batch of pages.
-    async fn deliver(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
+    async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
         // The count is taken, so that it is found out anew after any failure.
         let first = match self.delivered.take() {
             Some(count) => count,
@@ -75,25 +77,12 @@ impl Courier {
         self.delivered = Some(next);
         Ok(Wait::None)
     }
-}
 
-impl Task for Courier {
-    fn name(&self) -> String {
-        "delivery of the books".to_owned()
-    }
-
-    async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
-        let result = self.deliver(watcher).await;
-        self.pause = match result {
-            Ok(_) => Duration::ZERO,
-            Err(StepError::Cluster(Error::Retry(_))) => RETRY_PAUSE,
-            Err(_) => self.pause.saturating_mul(2).clamp(RETRY_PAUSE, MAX_PAUSE),
-        };
-        result
-    }
-
-    fn retry_pause(&self) -> Duration {
-        self.pause
+    fn retry_pause(&self, previous: Duration, error: &StepError) -> Duration {
+        match error {
+            StepError::Cluster(Error::Retry(_)) => BACKOFF.first(),
+            _ => BACKOFF.after(previous),
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_io::backoff::Backoff;
 use tokio::time::Instant;
 
 use super::{
@@ -46,8 +47,6 @@ pub(crate) struct Reconciler {
     poll_interval: Duration,
     /// The time of the last batch of due holdings. `None` lets the next one follow at once.
     checked_at: Option<Instant>,
-    /// The pause after a failure, which doubles with each one.
-    pause: Duration,
 }
 
 /// Creates a reconciler for each chain.
@@ -60,15 +59,18 @@ pub(crate) fn for_chains(chains: &Chains) -> Vec<Reconciler> {
             rotation: Rotation::default(),
             poll_interval: settings.poll_interval,
             checked_at: None,
-            pause: Duration::ZERO,
         });
     }
     reconcilers
 }
 
-impl Reconciler {
+impl Task for Reconciler {
+    fn name(&self) -> String {
+        format!("reconciliation of {}", self.batches.reader.chain)
+    }
+
     /// Reconciles a batch of due holdings and one of the rotation, and retries an unexplained row.
-    async fn work(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
+    async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
         let chain = self.batches.reader.chain;
         let settings = &watcher.settings.books;
         // Without a budget, reconciliation is off, and the due holdings would pile up.
@@ -108,6 +110,12 @@ impl Reconciler {
         }
     }
 
+    fn retry_pause(&self, previous: Duration, _: &StepError) -> Duration {
+        Backoff::new(RETRY_PAUSE, MAX_PAUSE).after(previous)
+    }
+}
+
+impl Reconciler {
     /// Reconciles one batch of the holdings that are due. Returns whether more may be waiting.
     async fn check_due(
         &mut self,
@@ -186,23 +194,4 @@ fn due_and_watched(
         checks::finish(tx, directory.chain, ignored, height)?;
     }
     Ok(due)
-}
-
-impl Task for Reconciler {
-    fn name(&self) -> String {
-        format!("reconciliation of {}", self.batches.reader.chain)
-    }
-
-    async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
-        let result = self.work(watcher).await;
-        self.pause = match result {
-            Ok(_) => Duration::ZERO,
-            Err(_) => self.pause.saturating_mul(2).clamp(RETRY_PAUSE, MAX_PAUSE),
-        };
-        result
-    }
-
-    fn retry_pause(&self) -> Duration {
-        self.pause
-    }
 }
