@@ -1,8 +1,13 @@
 //! The observer: states, from its own RPC endpoints, that a round can no longer pay its transfer.
+//!
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! *conflict key*, such as a nonce, so that the chain confirms at most one. The observer's signed
+//! statement is an *observation*. The nodes need those before they sign the transfer's next round.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
+use quorate_io::backoff::Backoff;
 use quorate_policy::{
     initiator::InitiatorKey,
     payload::{Observation, RoundEnd, SignedObservation},
@@ -25,15 +30,15 @@ use crate::{
         service::{self, RunError},
         settings::Config,
     },
-    time::{MonotonicTime, now_ms},
+    time::{MonotonicTime, now_ms, to_ms},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::observer";
 
 /// The age at which an unsettled round is checked although the relayer has not reported it unpaid.
 const STALE_MS: u64 = 600_000;
-const FIRST_PAUSE_MS: u64 = 2_000;
-const MAX_PAUSE_MS: u64 = 300_000;
+/// The pauses between the checks of a round.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(300));
 /// The time after which a transfer that the coordinator no longer lists is forgotten.
 const UNLISTED_MS: u64 = 3_600_000;
 
@@ -43,8 +48,23 @@ enum Suspicion {
     None,
     /// It gets no more attempts.
     Abandoned,
-    /// The relayer has reported it unpaid.
+    /// The relayer has reported it unpaid, or the coordinator has ended it.
     Reported,
+}
+
+impl Suspicion {
+    fn of(update: &TransferUpdate, round: u8) -> Self {
+        let has_ended = usize::from(round) < update.ended.len();
+        let is_unpaid =
+            report_on(update, round).is_some_and(|report| report.is(ReportOutcome::Unpaid));
+        if has_ended || is_unpaid {
+            Self::Reported
+        } else if update.is_stopped || update.state == Some(TransferState::Unknown) {
+            Self::Abandoned
+        } else {
+            Self::None
+        }
+    }
 }
 
 /// A round to check.
@@ -58,7 +78,47 @@ struct Candidate {
     listed_at: MonotonicTime,
     /// The time of the next check.
     due_at: MonotonicTime,
-    pause_ms: u64,
+    /// The pause before that check; `None` if it is the first.
+    pause: Option<Duration>,
+}
+
+impl Candidate {
+    /// Returns a round that has an attempt, with what `known` has found out about it.
+    fn new(update: &TransferUpdate, round: u8, known: &[Self]) -> Option<Self> {
+        let job = job_of(update, round)?;
+        let suspicion = Suspicion::of(update, round);
+        let now = MonotonicTime::now();
+        let due_at = if suspicion == Suspicion::None {
+            let age_ms = job.attempts.last().map_or(STALE_MS, |attempt| attempt.age_ms(now_ms()));
+            now.plus_ms(STALE_MS.saturating_sub(age_ms))
+        } else {
+            MonotonicTime::START
+        };
+
+        let known = known
+            .iter()
+            .find(|known| known.job.round == round && known.job.conflict_key == job.conflict_key);
+        let mut candidate = Self {
+            account: update.account(),
+            job,
+            suspicion,
+            proven_at: known.and_then(|known| known.proven_at),
+            listed_at: now,
+            due_at,
+            pause: None,
+        };
+
+        // Checks that have begun keep their pace while nothing changes.
+        if let Some(known) = known
+            && known.pause.is_some()
+            && known.suspicion == suspicion
+            && known.job.is_stopped == update.is_stopped
+        {
+            candidate.due_at = known.due_at;
+            candidate.pause = known.pause;
+        }
+        Some(candidate)
+    }
 }
 
 /// Runs an observer until `stop` completes.
@@ -78,19 +138,22 @@ async fn run_observer(
     key: Box<dyn InitiatorKey>,
     stop: BoxFuture<'static, ()>,
 ) -> Result<(), RunError> {
-    let (chains, metrics) = (Arc::new(service::chains(&config)?), Arc::new(Metrics::default()));
+    let chains = Arc::new(service::chains(&config)?);
+    let metrics = Arc::new(Metrics::default());
 
     let watch = async {
         let cluster = Cluster::open(&config, key, Arc::clone(&metrics)).await?;
         tracing::info!(target: LOG_TARGET, id = config.id, "observer started");
-        let (mut feed, mut candidates) = (Feed::new(&config.id, ""), BTreeMap::new());
+
+        let mut feed = Feed::new(&config.id, "");
+        let mut candidates = BTreeMap::new();
         loop {
             for update in feed.next(&cluster).await.updates {
                 track(&mut candidates, &update);
             }
             let now = MonotonicTime::now();
             candidates.retain(|_, rounds| {
-                rounds.iter().any(|it| now.ms_since(it.listed_at) <= UNLISTED_MS)
+                rounds.iter().any(|round| now.ms_since(round.listed_at) <= UNLISTED_MS)
             });
             for candidate in candidates.values_mut().flatten() {
                 check_if_due(&cluster, &chains, candidate).await;
@@ -119,47 +182,26 @@ fn track(candidates: &mut BTreeMap<Digest, Vec<Candidate>>, update: &TransferUpd
         return;
     }
 
-    let ends = update.ended.iter().map(Some).chain([None]);
-    let rounds = (0..=u8::MAX).zip(ends);
-    let rounds = rounds.filter(|(_, end)| match end {
-        None | Some(RoundEnd::Retry(_)) => true,
-        // The policy's observers may have changed since, which keeps the transfer from closing.
-        Some(RoundEnd::Observed(_)) => update.state == Some(TransferState::Unknown),
-        Some(RoundEnd::Waived(_)) => false,
-    });
-
-    let now = MonotonicTime::now();
-    let candidate = |(round, end): (u8, Option<&RoundEnd>)| {
-        let job = job_of(update, round)?;
-        let age_ms = job.attempts.last().map_or(STALE_MS, |attempt| attempt.age_ms(now_ms()));
-        let report = update.report.as_ref().filter(|it| it.round == u32::from(round));
-        let suspicion = if end.is_some() || report.is_some_and(|it| it.is(ReportOutcome::Unpaid)) {
-            Suspicion::Reported
-        } else if update.is_stopped || update.state == Some(TransferState::Unknown) {
-            Suspicion::Abandoned
-        } else {
-            Suspicion::None
+    let mut rounds = Vec::new();
+    for round in 0..=u8::try_from(update.ended.len()).unwrap_or(u8::MAX) {
+        let needs_observation = match update.ended.get(usize::from(round)) {
+            None | Some(RoundEnd::Retry(_)) => true,
+            // The policy's observers may have changed since, which keeps the transfer from closing.
+            Some(RoundEnd::Observed(_)) => update.state == Some(TransferState::Unknown),
+            Some(RoundEnd::Waived(_)) => false,
         };
-
-        let known = known
-            .iter()
-            .find(|it| (it.job.round, it.job.conflict_key) == (round, job.conflict_key));
-        let is_unchanged =
-            |it: &&Candidate| (it.suspicion, it.job.is_stopped) == (suspicion, job.is_stopped);
-        let (due_at, pause_ms) = match known.filter(is_unchanged) {
-            Some(known) if known.pause_ms > 0 => (known.due_at, known.pause_ms),
-            _ if suspicion == Suspicion::None => (now.plus_ms(STALE_MS.saturating_sub(age_ms)), 0),
-            _ => (MonotonicTime::START, 0),
-        };
-
-        let (account, proven_at) = (update.account(), known.and_then(|it| it.proven_at));
-        Some(Candidate { account, job, suspicion, proven_at, listed_at: now, due_at, pause_ms })
-    };
-
-    let current: Vec<Candidate> = rounds.filter_map(candidate).collect();
-    if !current.is_empty() {
-        candidates.insert(id, current);
+        if needs_observation && let Some(candidate) = Candidate::new(update, round, &known) {
+            rounds.push(candidate);
+        }
     }
+    if !rounds.is_empty() {
+        candidates.insert(id, rounds);
+    }
+}
+
+/// Returns the relayer's last report, if it is about this round.
+fn report_on(update: &TransferUpdate, round: u8) -> Option<&v1::ChainReport> {
+    update.report.as_ref().filter(|report| report.round == u32::from(round))
 }
 
 /// Returns a round that has an attempt. Attempts are only hints, so they need not be authentic: the
@@ -171,15 +213,20 @@ fn job_of(update: &TransferUpdate, round: u8) -> Option<Job> {
     for ListedAttempt { attempt, hash } in &update.attempts {
         let mut claims = attempt.payload.claims.iter();
         let claim = claims.find(|claim| claim.transfer.digest() == id && claim.round() == round);
-        if claim.is_some_and(|it| *conflict_key.get_or_insert(it.conflict_key) == it.conflict_key) {
-            let signed = hash.clone().map(|hash| SignedTransaction { bytes: Vec::new(), hash });
-            let state = signed.map_or(AttemptState::Signing, AttemptState::Signed);
-            attempts.push(Arc::new(record_of(attempt, state)));
+        let Some(claim) = claim else { continue };
+        // The round's first attempt sets its conflict key.
+        if *conflict_key.get_or_insert(claim.conflict_key) != claim.conflict_key {
+            continue;
         }
+
+        let state = match hash.clone() {
+            Some(hash) => AttemptState::Signed(SignedTransaction { bytes: Vec::new(), hash }),
+            None => AttemptState::Signing,
+        };
+        attempts.push(Arc::new(record_of(attempt, state)));
     }
 
     let intent = update.transfer.intent();
-    let report = update.report.as_ref().filter(|it| it.round == u32::from(round));
     Some(Job {
         id,
         round,
@@ -197,7 +244,7 @@ fn job_of(update: &TransferUpdate, round: u8) -> Option<Job> {
         conflict_key: Some(conflict_key?),
         attempts,
         earlier_attempts: Vec::new(),
-        reported_hash: report.map(|it| it.transaction_hash.clone()),
+        reported_hash: report_on(update, round).map(|report| report.transaction_hash.clone()),
         progress: Progress::Pending,
     })
 }
@@ -207,10 +254,12 @@ async fn check_if_due(cluster: &Cluster, chains: &Chains, candidate: &mut Candid
         return;
     }
 
-    candidate.pause_ms = candidate.pause_ms.saturating_mul(2).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
-    candidate.due_at = MonotonicTime::now().plus_ms(candidate.pause_ms);
+    let pause = BACKOFF.after(candidate.pause.unwrap_or_default());
+    candidate.pause = Some(pause);
+    candidate.due_at = MonotonicTime::now().plus_ms(to_ms(pause));
 
-    let (transfer, round) = (hex::encode(candidate.job.id), candidate.job.round);
+    let transfer = hex::encode(candidate.job.id);
+    let round = candidate.job.round;
     match check(cluster, chains, candidate).await {
         Ok(Some(block)) if candidate.proven_at.is_none() => {
             candidate.proven_at = Some(block);
@@ -244,13 +293,16 @@ async fn check(
         Some(block) => Some(*block),
         None => prove_unpaid(chains.open(&cluster.client, account).await?, job).await?,
     };
-    let Some((block, conflict_key)) = block.zip(job.conflict_key) else { return Ok(None) };
+    let Some(block) = block else { return Ok(None) };
+    let Some(conflict_key) = job.conflict_key else { return Ok(None) };
+
     let observer = cluster.id.clone();
     let observation =
         Observation { observer, transfer: job.id, round: job.round, conflict_key, block };
     let signature = cluster.sign_hash(observation.signed_hash()).await;
     let signature = signature.map_err(|error| error.to_string())?;
     let signed_observation = SignedObservation { observation, signature }.encode().into();
+
     let mut service = cluster.client.transfers_api();
     let call = service.submit_observation(v1::ObservationRequest { signed_observation });
     let sent = cluster.client.with_extended_timeout(Duration::ZERO, call).await;
@@ -304,7 +356,7 @@ mod tests {
         let later = at_once.plus_ms(9);
         track(&mut candidates, &update);
         for it in candidates.values_mut().flatten() {
-            (it.proven_at, it.due_at, it.pause_ms) = (Some(7), later, MAX_PAUSE_MS);
+            (it.proven_at, it.due_at, it.pause) = (Some(7), later, Some(BACKOFF.first()));
         }
         let mut after = |update: &TransferUpdate| {
             track(&mut candidates, update);

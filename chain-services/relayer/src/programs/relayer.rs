@@ -12,7 +12,7 @@ mod reports;
 mod top_up;
 pub(super) mod worker;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, HashMap},
     pin::pin,
@@ -108,7 +108,12 @@ async fn run_relayer(
     let journal = Journal::open(&config.journal, &owner)?;
     let chains = Arc::new(service::chains(&config)?);
     let metrics = Arc::new(Metrics::default());
-    let gas_station = config.top_up.clone().zip(top_up_key);
+    let gas_station = match (config.top_up.clone(), top_up_key) {
+        (Some((initiator, _)), Some(key)) => {
+            Some(GasStation { initiator, key, chains: Arc::clone(&chains) })
+        }
+        _ => None,
+    };
 
     let work = async {
         let cluster = tokio::select! {
@@ -120,11 +125,7 @@ async fn run_relayer(
             chains: Arc::clone(&chains),
             journal,
             reports: ReportQueue::default(),
-            gas_station: gas_station.map(|((initiator, _), key)| GasStation {
-                initiator,
-                key,
-                chains: Arc::clone(&chains),
-            }),
+            gas_station,
             backlog: AtomicUsize::new(0),
             is_standby: AtomicBool::new(true),
             inboxes: Mutex::default(),
@@ -228,7 +229,7 @@ impl Relayer {
         update: Option<TransferUpdate>,
         workers: &mut Workers,
     ) {
-        let mut inboxes = self.inboxes();
+        let mut inboxes = self.inboxes.lock();
         let inbox = self.inbox(&mut inboxes, account, workers);
         if let Some(update) = update {
             inbox.updates.insert(update.transfer.digest(), update);
@@ -238,7 +239,7 @@ impl Relayer {
 
     /// Asks an account's worker for a quote, unless too many are waiting for one.
     fn request_quote(self: &Arc<Self>, account: String, asset: Asset, workers: &mut Workers) {
-        let mut inboxes = self.inboxes();
+        let mut inboxes = self.inboxes.lock();
         let waiting = || inboxes.values().map(|inbox| inbox.wanted_quotes.len()).sum::<usize>();
         let is_known =
             inboxes.get(&account).is_some_and(|inbox| inbox.wanted_quotes.contains_key(&asset));
@@ -269,42 +270,43 @@ impl Relayer {
     }
 
     pub(crate) fn has_worker(&self, account: &str) -> bool {
-        self.inboxes().contains_key(account)
+        self.inboxes.lock().contains_key(account)
     }
 
     pub(crate) fn wanted_quotes(&self, account: &str) -> Vec<Asset> {
-        self.inboxes().get_mut(account).map(Inbox::wanted_quotes).unwrap_or_default()
+        self.inboxes.lock().get_mut(account).map(Inbox::wanted_quotes).unwrap_or_default()
     }
 
     pub(crate) fn finish_quote(&self, account: &str, asset: Asset) {
-        if let Some(inbox) = self.inboxes().get_mut(account) {
+        if let Some(inbox) = self.inboxes.lock().get_mut(account) {
             inbox.wanted_quotes.remove(&asset);
         }
     }
 
     pub(crate) fn take_updates(&self, account: &str) -> Vec<TransferUpdate> {
         let updates =
-            self.inboxes().get_mut(account).map(|inbox| std::mem::take(&mut inbox.updates));
+            self.inboxes.lock().get_mut(account).map(|inbox| std::mem::take(&mut inbox.updates));
         updates.unwrap_or_default().into_values().collect()
     }
 
     /// Makes a deposit address's worker poll, if it has one.
     pub(crate) fn send_top_up_news(&self, account: &str) {
-        if let Some(inbox) = self.inboxes().get_mut(account) {
+        if let Some(inbox) = self.inboxes.lock().get_mut(account) {
             inbox.has_top_up_news = true;
             inbox.filled.notify_one();
         }
     }
 
     pub(crate) fn take_top_up_news(&self, account: &str) -> bool {
-        self.inboxes()
+        self.inboxes
+            .lock()
             .get_mut(account)
             .is_some_and(|inbox| std::mem::take(&mut inbox.has_top_up_news))
     }
 
     /// Removes an idle worker's inbox if it is empty. The worker must then end.
     pub(crate) fn retire(&self, account: &str) -> bool {
-        let mut inboxes = self.inboxes();
+        let mut inboxes = self.inboxes.lock();
         let is_empty = inboxes
             .get_mut(account)
             .is_none_or(|inbox| inbox.updates.is_empty() && inbox.wanted_quotes().is_empty());
@@ -317,9 +319,5 @@ impl Relayer {
 
     pub(crate) fn is_standby(&self) -> bool {
         self.is_standby.load(Ordering::Relaxed)
-    }
-
-    fn inboxes(&self) -> MutexGuard<'_, HashMap<String, Inbox>> {
-        self.inboxes.lock()
     }
 }

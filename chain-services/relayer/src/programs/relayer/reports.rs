@@ -1,7 +1,7 @@
 //! Sends the latest report of each transfer, balance and quote, in batches and until it is
 //! delivered.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
 use quorate_client::Error;
@@ -33,19 +33,42 @@ struct Pending {
     quotes: BTreeMap<(String, String), Quote>,
 }
 
+/// The contents of one call.
+struct Batch {
+    transfers: Vec<v1::ChainReport>,
+    balances: Vec<v1::Balance>,
+    quotes: Vec<Quote>,
+}
+
+impl Pending {
+    /// Copies the next transfers and balances, and takes the next quotes. A quote that is delivered
+    /// late would pass for a new one, so it is sent only once.
+    fn next_batch(&mut self) -> Batch {
+        let quotes = std::iter::from_fn(|| self.quotes.pop_first());
+        Batch {
+            quotes: quotes.take(MAX_BATCH).map(|(_, quote)| quote).collect(),
+            transfers: self.transfers.values().take(MAX_BATCH).cloned().collect(),
+            balances: self.balances.values().take(MAX_BATCH).cloned().collect(),
+        }
+    }
+}
+
 impl ReportQueue {
     pub(crate) fn add_transfer(&self, report: v1::ChainReport) {
-        self.pending().transfers.insert(report.transfer_id.to_vec(), report);
+        self.pending.lock().transfers.insert(report.transfer_id.to_vec(), report);
         self.added.notify_one();
     }
 
     pub(crate) fn add_balance(&self, balance: v1::Balance) {
-        self.pending().balances.insert((balance.wallet.clone(), balance.asset.clone()), balance);
+        self.pending
+            .lock()
+            .balances
+            .insert((balance.wallet.clone(), balance.asset.clone()), balance);
         self.added.notify_one();
     }
 
     pub(crate) fn add_quote(&self, quote: Quote) {
-        self.pending().quotes.insert((quote.wallet.clone(), quote.asset.clone()), quote);
+        self.pending.lock().quotes.insert((quote.wallet.clone(), quote.asset.clone()), quote);
         self.added.notify_one();
     }
 
@@ -72,16 +95,7 @@ impl ReportQueue {
     /// Sends everything that waits. It may be cancelled: a report is removed only once it is sent.
     pub(crate) async fn flush(&self, cluster: &Cluster) -> Result<(), Error> {
         loop {
-            let (transfers, balances): (Vec<_>, Vec<_>) = {
-                let pending = self.pending();
-                let transfers = pending.transfers.values().take(MAX_BATCH).cloned().collect();
-                (transfers, pending.balances.values().take(MAX_BATCH).cloned().collect())
-            };
-            // A quote that is delivered late would pass for a new one, so it is sent only once.
-            let quotes: Vec<_> = {
-                let mut pending = self.pending();
-                std::iter::from_fn(|| Some(pending.quotes.pop_first()?.1)).take(MAX_BATCH).collect()
-            };
+            let Batch { transfers, balances, quotes } = self.pending.lock().next_batch();
             if transfers.is_empty() && balances.is_empty() && quotes.is_empty() {
                 return Ok(());
             }
@@ -112,7 +126,7 @@ impl ReportQueue {
 
     /// Removes the reports that were sent. A newer report that has replaced one of them stays.
     fn remove_sent(&self, transfers: Vec<v1::ChainReport>, balances: Vec<v1::Balance>) {
-        let mut pending = self.pending();
+        let mut pending = self.pending.lock();
         for sent in transfers {
             if pending.transfers.get(sent.transfer_id.as_ref()) == Some(&sent) {
                 pending.transfers.remove(sent.transfer_id.as_ref());
@@ -124,10 +138,6 @@ impl ReportQueue {
                 pending.balances.remove(&key);
             }
         }
-    }
-
-    fn pending(&self) -> MutexGuard<'_, Pending> {
-        self.pending.lock()
     }
 }
 
@@ -143,9 +153,9 @@ mod tests {
         queue.add_balance(balance_at(2));
 
         queue.remove_sent(Vec::new(), vec![balance_at(1)]);
-        assert_eq!(queue.pending().balances.values().next(), Some(&balance_at(2)));
+        assert_eq!(queue.pending.lock().balances.values().next(), Some(&balance_at(2)));
 
         queue.remove_sent(Vec::new(), vec![balance_at(2)]);
-        assert!(queue.pending().balances.is_empty());
+        assert!(queue.pending.lock().balances.is_empty());
     }
 }

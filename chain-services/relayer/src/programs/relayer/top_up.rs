@@ -3,12 +3,13 @@
 //! Such a transfer is a *top-up*. It is *outpriced* if fees have risen above its fee cap and a new
 //! top-up could have a higher cap.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use quorate_client::{
     Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus,
     transfer::quotes::{Quote, default_fee_cap, policy_wallet, recent_quote},
 };
+use quorate_io::backoff::Backoff;
 use quorate_policy::{
     amount::Amount,
     chain::Asset,
@@ -23,7 +24,7 @@ use crate::{
         driver::{Digest, Problem},
     },
     programs::cluster::Cluster,
-    time::now_ms,
+    time::{now_ms, to_ms},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::top_up";
@@ -33,8 +34,8 @@ const LOG_TARGET: &str = "quorate_relayer::top_up";
 const MAX_PAID: usize = 4;
 /// The most top-ups for one transfer, including those that ended unpaid.
 const MAX_TOP_UPS: u8 = 16;
-/// The pause after the first top-up that ended unpaid. It doubles with each.
-const FIRST_PAUSE_MS: u64 = 60_000;
+/// The pauses after top-ups that ended unpaid.
+const UNPAID_BACKOFF: Backoff = Backoff::new(Duration::from_secs(60), Duration::MAX);
 
 /// The machine that initiates top-ups. A rule of the policy limits what it can send.
 pub(crate) struct GasStation {
@@ -84,69 +85,71 @@ impl GasStation {
                 && cap.is_ok_and(|cap| can_raise_cap(&policy, wallet, cap))
         };
 
-        let mut earlier = Vec::new();
-        let mut last = String::new();
         // Top-ups are numbered. Walk past those that have ended, to one that is open or to the
-        // first unused number, for which the lookup fails with `Fix::Unknown`.
+        // first unused number.
+        let mut ended = Vec::new();
+        let mut last_detail = String::new();
         for number in 0..MAX_TOP_UPS {
             let key = format!("gas:{}:{number}", hex::encode(transfer));
-            match client.transfer_by_key(&self.initiator, &key).await {
-                // Its nonce was cancelled, and a final block shows that.
-                Ok(status) if status.state == TransferState::Unknown && has_lost_nonce(&status) => {
-                    earlier.push(EndedTopUp { has_no_pause: true, ended_ms: status.updated_ms });
-                    last = status.detail;
-                }
-                Ok(status) if is_over(status.state, &status.transaction_hash) => {
-                    let has_no_pause = status.state == TransferState::Final
-                        || is_outpriced(&status)
-                        || has_lost_nonce(&status);
-                    earlier.push(EndedTopUp { has_no_pause, ended_ms: status.updated_ms });
-                    last = status.detail;
-                }
-                // A restored coordinator holds this top-up until it is submitted again. The
-                // transfer still lacks gas, so it is still wanted.
-                Ok(status) if status.awaits_repetition() => {
-                    client.submit_transfer(&Prepared::from_bytes(&status.signed_intent)?).await?;
-                    return Ok(TopUp::Pending);
-                }
-                // The main address's worker cancels it, if it can.
-                Ok(status) if is_outpriced(&status) => return Ok(TopUp::Pending),
-                Ok(status) => {
-                    let needs_help = status
-                        .problem
-                        .as_deref()
-                        .is_some_and(|problem| !is_delay(problem))
-                        || matches!(status.state, TransferState::Waiting | TransferState::Unknown);
-                    return Ok(if needs_help {
-                        TopUp::Unavailable(status.detail)
-                    } else {
-                        TopUp::Pending
-                    });
-                }
-                Err(Error::Fix(Fix::Unknown { .. })) if is_due(&earlier, now_ms()) => {
+            let status = match client.transfer_by_key(&self.initiator, &key).await {
+                Ok(status) => status,
+                Err(Error::Fix(Fix::Unknown { .. })) if is_due(&ended, now_ms()) => {
                     let selector = format!("{wallet}/to/{child}");
                     let amount = format!("{amount} base units of native");
                     let mut request = Transfer::new(selector, amount, "", key, &self.initiator);
                     request.note = format!("Gas for transfer {}", hex::encode(transfer));
-                    if let Some(quote) = self.quote(client, wallet, account).await {
-                        request.fee_cap = quote
-                            .fee_cap(policy_wallet(&policy, wallet)?, margin(&policy, wallet))
-                            .to_string();
-                    }
-                    let status = client.send_transfer(&request, &*self.key).await?;
-                    return Ok(match status.state {
-                        TransferState::Void | TransferState::Unknown => {
-                            TopUp::Unavailable(status.detail)
-                        }
-                        _ => TopUp::Submitted,
-                    });
+                    return self.submit(client, &policy, wallet, account, request).await;
                 }
                 Err(Error::Fix(Fix::Unknown { .. })) => break,
                 Err(error) => return Err(error),
+            };
+
+            // A final block shows that its nonce is used, although the coordinator has not ended it.
+            let is_displaced = status.state == TransferState::Unknown && has_lost_nonce(&status);
+            if is_displaced || is_over(status.state, &status.transaction_hash) {
+                let has_no_pause = status.state == TransferState::Final
+                    || is_outpriced(&status)
+                    || has_lost_nonce(&status);
+                ended.push(EndedTopUp { has_no_pause, ended_ms: status.updated_ms });
+                last_detail = status.detail;
+                continue;
             }
+
+            // A restored coordinator holds this top-up until it is submitted again. The transfer
+            // still lacks gas, so it is still wanted.
+            if status.awaits_repetition() {
+                client.submit_transfer(&Prepared::from_bytes(&status.signed_intent)?).await?;
+                return Ok(TopUp::Pending);
+            }
+            // The main address's worker cancels an outpriced one, if it can.
+            if needs_help(&status) && !is_outpriced(&status) {
+                return Ok(TopUp::Unavailable(status.detail));
+            }
+            return Ok(TopUp::Pending);
         }
 
-        Ok(TopUp::Unavailable(format!("{} were made; the last: {last}", earlier.len())))
+        Ok(TopUp::Unavailable(format!("{} were made; the last: {last_detail}", ended.len())))
+    }
+
+    /// Submits a new top-up, with a fee cap from the current fee if that is known.
+    async fn submit(
+        &self,
+        client: &Client,
+        policy: &Document,
+        wallet: &str,
+        account: &str,
+        mut request: Transfer,
+    ) -> Result<TopUp, Error> {
+        if let Some(quote) = self.quote(client, wallet, account).await {
+            let fee_cap = quote.fee_cap(policy_wallet(policy, wallet)?, margin(policy, wallet));
+            request.fee_cap = fee_cap.to_string();
+        }
+
+        let status = client.send_transfer(&request, &*self.key).await?;
+        Ok(match status.state {
+            TransferState::Void | TransferState::Unknown => TopUp::Unavailable(status.detail),
+            _ => TopUp::Submitted,
+        })
     }
 
     /// Returns the main address's quote, with the fee for paying this deposit address.
@@ -196,6 +199,12 @@ fn has_lost_nonce(status: &TransferStatus) -> bool {
     has_problem(status, Problem::Cancelled) || has_problem(status, Problem::ConflictKeyUsed)
 }
 
+/// Returns whether an open top-up will not be paid just by waiting.
+fn needs_help(status: &TransferStatus) -> bool {
+    let has_failure = status.problem.as_deref().is_some_and(|problem| !is_delay(problem));
+    has_failure || matches!(status.state, TransferState::Waiting | TransferState::Unknown)
+}
+
 /// Returns whether a top-up's problem is the chain's or an endpoint's, and so is no failure.
 fn is_delay(problem: &str) -> bool {
     [
@@ -220,11 +229,17 @@ fn is_over(state: TransferState, transaction_hash: &str) -> bool {
 /// later, so unpaid ones are spread out.
 fn is_due(earlier: &[EndedTopUp], now_ms: u64) -> bool {
     let paid = earlier.iter().filter(|top_up| top_up.has_no_pause).count();
-    let pause_ms = (paid..earlier.len()).skip(1).fold(FIRST_PAUSE_MS, |ms, _| ms.saturating_mul(2));
-    paid < MAX_PAID
-        && earlier.last().is_none_or(|last| {
-            last.has_no_pause || now_ms >= last.ended_ms.saturating_add(pause_ms)
-        })
+    if paid >= MAX_PAID {
+        return false;
+    }
+    let Some((last, before)) = earlier.split_last() else { return true };
+    if last.has_no_pause {
+        return true;
+    }
+
+    let earlier_pauses = before.iter().filter(|top_up| !top_up.has_no_pause).count();
+    let pause = UNPAID_BACKOFF.nth(u32::try_from(earlier_pauses).unwrap_or(u32::MAX));
+    now_ms >= last.ended_ms.saturating_add(to_ms(pause))
 }
 
 #[cfg(test)]

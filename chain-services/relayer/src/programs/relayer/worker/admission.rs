@@ -9,7 +9,7 @@
 //! *top-up* is a transfer of gas to a deposit address.
 
 use std::{
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
@@ -19,6 +19,10 @@ use super::{Worker, status::JobStatus, tasks::TaskResult};
 use crate::chains::driver::{Job, Problem, Progress};
 
 pub(super) const MAX_ACTIVE_ADDRESSES: usize = 64;
+/// The size of a full *backlog*, which is the attempts of all accounts that wait for a signature.
+/// Deposit addresses then add none, so that none expires while it waits. A main address is limited
+/// by its setting `max_in_flight` instead.
+const MAX_BACKLOG: usize = 128;
 /// The time after which an address with a blocked attempt is stuck.
 const BLOCKED_LIMIT: Duration = Duration::from_secs(60);
 /// The time after which an address is stuck although nothing is known to block it.
@@ -71,6 +75,35 @@ impl Worker {
     /// Returns whether a job waits for the address's permit.
     pub(super) const fn is_queued(&self, job: &Job) -> bool {
         matches!(self.admission, Admission::Queued) && job.attempts.is_empty()
+    }
+
+    /// Returns whether this is a deposit address that has nothing to track, and may not start a
+    /// round yet: it is queued for a permit, or the backlog is full.
+    pub(super) fn must_wait_for_turn(&self, jobs: &[Job]) -> bool {
+        if jobs.is_empty() || !self.state.cancellations.is_empty() {
+            return false;
+        }
+        jobs.iter().all(|job| {
+            let waits_for_backlog = job.attempts.is_empty() && self.is_backlog_full();
+            self.is_queued(job) || waits_for_backlog
+        })
+    }
+
+    /// Returns how many of a plan's attempts may be submitted. The backlog may have filled during
+    /// the poll. An address with a permit then still submits one, which is cheaper than a new poll.
+    pub(super) fn max_new_attempts(&self) -> usize {
+        if !self.is_backlog_full() {
+            return usize::MAX;
+        }
+        match self.admission {
+            Admission::Granted { .. } => 1,
+            Admission::None | Admission::Queued => 0,
+        }
+    }
+
+    /// Returns whether a full backlog holds this address back. It never holds a main address back.
+    fn is_backlog_full(&self) -> bool {
+        !self.is_main_address() && self.relayer.backlog.load(Ordering::Relaxed) >= MAX_BACKLOG
     }
 
     /// Passes the permit on, if the address has it. A place in the queue is kept.

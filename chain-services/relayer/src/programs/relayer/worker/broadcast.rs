@@ -10,6 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use quorate_io::backoff::Backoff;
+
 use super::{REPEAT_INTERVALS, Worker, round::Delivery, tasks::TaskResult};
 use crate::chains::{
     driver::{AttemptRecord, Digest, Job, Progress},
@@ -170,7 +172,7 @@ impl Worker {
 
         let last = self.broadcasts.entry(id).or_default();
         last.ended = Some(Instant::now());
-        last.pause = last.pause.saturating_mul(2).min(longest).max(shortest);
+        last.pause = Backoff::new(shortest, longest.max(shortest)).after(last.pause);
 
         // Only another broadcast shows whether a top-up was large enough, so each poll makes one.
         if let BroadcastOutcome::Rejected(error) = outcome

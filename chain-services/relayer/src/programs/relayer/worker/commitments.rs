@@ -13,10 +13,13 @@ use quorate_client::{Error, Fix};
 
 use super::{
     Worker, report,
-    round::{CommitmentRequest, RoundId, pause_ms},
+    round::{CommitmentRequest, REFUSAL_BACKOFF, RoundId},
     tasks::{LOG_TARGET, TaskResult},
 };
-use crate::{chains::driver::Job, time::MonotonicTime};
+use crate::{
+    chains::driver::Job,
+    time::{MonotonicTime, to_ms},
+};
 
 /// The pause after a request for non-signing commitments that failed for a temporary reason.
 const COMMITMENT_PAUSE_MS: u64 = 5_000;
@@ -62,9 +65,9 @@ impl Worker {
             // only the next transfer can use the key up.
             Ok(_) => {
                 // A transfer has few rounds, so each one waits longer before it starts.
-                let ended_rounds = u32::from(id.number).saturating_add(1);
+                let pause = REFUSAL_BACKOFF.nth(id.number.into());
                 round.commitments = CommitmentRequest::Granted;
-                round.resume_at = MonotonicTime::now().plus_ms(pause_ms(ended_rounds));
+                round.resume_at = MonotonicTime::now().plus_ms(to_ms(pause));
             }
             // The nodes do not commit, because they may have signed. They are reachable, so another
             // attempt is made at once, to learn whether they sign this round.

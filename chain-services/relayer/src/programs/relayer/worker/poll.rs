@@ -1,26 +1,19 @@
-//! Polls the chain when that is due, and executes the driver's plan.
+//! Polls the chain for one sending address, and acts on what it shows:
 //!
-//! A *poll* reads the state of an account's transfers from the chain. The chain's *driver* then
-//! makes a *plan*, whose *drafts* are the attempts to sign next.
+//! 1. Reads the progress of each *job*, which is the current try to pay one transfer. A job's
+//!    *attempts* are transactions with one nonce or coin, so the chain confirms at most one.
+//! 2. Asks the chain's driver for a plan: the next attempts, and the gas that the address lacks.
+//! 3. Has those attempts signed, and broadcasts the earlier ones again.
 //!
-//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
-//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. A
-//! *cancellation* is an attempt that pays no transfer and only uses up a nonce or coin. A *cleanup*
-//! is work that remains after a transfer, such as reclaiming rent. A *top-up* is a transfer of gas
-//! to a deposit address.
+//! A *cancellation* is an attempt that pays nothing, and only uses up a nonce or coin.
 
-use std::{
-    sync::atomic::Ordering,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use quorate_policy::{
     amount::Amount, document::Document, id::WalletId, wallet_selector::wallet_id,
 };
 
-use super::{
-    BALANCE_INTERVALS, Worker, admission::Admission, funding::funded_account, is_included,
-};
+use super::{BALANCE_INTERVALS, Worker, funding::funded_account, is_included};
 use crate::{
     chains::{
         driver::{Digest, Job, MAX_POLL_PAUSE, Plan, Workload},
@@ -29,11 +22,6 @@ use crate::{
     programs::journal::JournalError,
     time::{MonotonicTime, now_ms},
 };
-
-/// The size of a full *backlog*, which is the attempts of all accounts that wait for a signature.
-/// Deposit addresses then add none, so that none expires while it waits. A main address is limited
-/// by its setting `max_in_flight` instead.
-const MAX_BACKLOG: usize = 128;
 
 impl Worker {
     /// Polls if the work has changed, or if the schedule's pause has passed.
@@ -84,7 +72,7 @@ impl Worker {
         MAX_POLL_PAUSE
     }
 
-    /// Returns whether a job waits for a top-up, for its first attempt to be sent, or for finality.
+    /// Returns whether a job waits for gas, for its first attempt to be sent, or for finality.
     fn awaits_event(&self, job: &Job) -> bool {
         match job.attempts.as_slice() {
             [] => self.funding.is_waiting(),
@@ -93,24 +81,7 @@ impl Worker {
         }
     }
 
-    /// Returns whether this is a deposit address that has nothing to track, and may not start a
-    /// round yet: it is queued for a [permit](super::admission), or the backlog is full.
-    fn must_wait_for_turn(&self, jobs: &[Job]) -> bool {
-        if jobs.is_empty() || !self.state.cancellations.is_empty() {
-            return false;
-        }
-        jobs.iter().all(|job| {
-            let waits_for_backlog = job.attempts.is_empty() && self.is_backlog_full();
-            self.is_queued(job) || waits_for_backlog
-        })
-    }
-
-    /// Returns whether a full backlog holds this address back. It never holds a main address back.
-    fn is_backlog_full(&self) -> bool {
-        !self.is_main_address() && self.relayer.backlog.load(Ordering::Relaxed) >= MAX_BACKLOG
-    }
-
-    /// Inspects every round that has attempts, closes the settled ones, and executes a new plan.
+    /// Inspects every job that has attempts, closes the settled ones, and executes a new plan.
     async fn poll(&mut self, started: Instant) -> Result<(), JournalError> {
         let planned = match self.inspect(has_attempts).await {
             Ok(settled) => {
@@ -152,7 +123,7 @@ impl Worker {
         self.request_permit(&jobs);
         jobs.retain(|job| !self.is_queued(job));
 
-        // Withdrawals go before top-ups. The sort is stable, so each group stays oldest first.
+        // Withdrawals go before gas for deposit addresses. The sort is stable, so each group stays oldest first.
         jobs.sort_by_cached_key(|job| funded_account(job).is_some());
         self.request_sources(&jobs);
 
@@ -170,43 +141,26 @@ impl Worker {
         self.open.driver.plan(&work).await
     }
 
-    /// Stores a plan's changes, submits its attempts and requests its top-up.
-    async fn execute(&mut self, plan: Plan) -> Result<(), JournalError> {
-        let Plan {
-            mut drafts,
-            mut blocked,
-            top_up,
-            unfunded,
-            finished_cancellations,
-            cleanups,
-            finished_cleanups,
-            skipped_broadcasts,
-            next_plan_at: _,
-        } = plan;
-
-        // Cleanups also become due with time, so the journal is asked now and then in any case.
-        let has_cleanup_changes = !cleanups.is_empty() || !finished_cleanups.is_empty();
+    /// Stores a plan's changes, submits its attempts and requests the gas that it asks for.
+    async fn execute(&mut self, mut plan: Plan) -> Result<(), JournalError> {
+        // A cleanup is work that remains after a transfer, such as reclaiming rent. It also becomes
+        // due with time, so the journal is asked now and then in any case.
+        let has_cleanup_changes = !plan.cleanups.is_empty() || !plan.finished_cleanups.is_empty();
         if has_cleanup_changes || self.cleanup_timer.fire(self.poll_intervals(BALANCE_INTERVALS)) {
             let journal = &self.relayer.journal;
-            self.due_cleanups =
-                journal.update_cleanups(&self.name, cleanups, finished_cleanups, now_ms()).await?;
+            self.due_cleanups = journal
+                .update_cleanups(&self.name, plan.cleanups, plan.finished_cleanups, now_ms())
+                .await?;
         }
-        self.close_cancellations(finished_cancellations).await?;
+        self.close_cancellations(plan.finished_cancellations).await?;
 
-        // The backlog may have filled during the poll. An address with a permit still submits one
-        // attempt, which is cheaper than polling again.
-        if self.is_backlog_full() {
-            match self.admission {
-                Admission::Granted { .. } => drafts.truncate(1),
-                Admission::None | Admission::Queued => drafts.clear(),
-            }
-        }
-        let refused = self.submit(drafts).await?;
+        plan.drafts.truncate(self.max_new_attempts());
+        let refused = self.submit(plan.drafts).await?;
 
-        blocked.extend(refused);
-        self.blocked = blocked;
-        self.skipped_broadcasts = skipped_broadcasts;
-        self.fund(top_up, unfunded);
+        self.blocked = plan.blocked;
+        self.blocked.extend(refused);
+        self.skipped_broadcasts = plan.skipped_broadcasts;
+        self.fund(plan.top_up, plan.unfunded);
         Ok(())
     }
 
@@ -221,7 +175,7 @@ impl Worker {
     }
 }
 
-/// Returns whether this round or an earlier one has an attempt that the chain may confirm.
+/// Returns whether this job or an earlier one of its transfer has an attempt that the chain may confirm.
 fn has_attempts(job: &Job) -> bool {
     !job.attempts.is_empty() || !job.earlier_attempts.is_empty()
 }

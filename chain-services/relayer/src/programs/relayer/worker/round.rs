@@ -7,6 +7,9 @@
 //! If all its attempts are refused, the relayer asks the nodes for *non-signing commitments*, which
 //! end the round and free its conflict key. A transfer has only a few rounds.
 
+use std::time::Duration;
+
+use quorate_io::backoff::Backoff;
 use quorate_proto::v1;
 
 use crate::{
@@ -15,16 +18,17 @@ use crate::{
         rpc::RpcError,
     },
     programs::cluster::RefusalKind,
-    time::MonotonicTime,
+    time::{MonotonicTime, to_ms},
 };
 
 /// The most attempts of one round that are kept, including refused ones.
 pub(super) const MAX_ATTEMPTS: usize = 128;
 
-/// The longest pause after refusals, in milliseconds.
-const MAX_PAUSE_MS: u64 = 600_000;
+/// The pauses after refusals.
+pub(super) const REFUSAL_BACKOFF: Backoff =
+    Backoff::new(Duration::from_secs(1), Duration::from_secs(600));
 
-/// The number of a round's attempts from which the pauses after denials grow beyond that.
+/// The number of a round's attempts from which the pauses after denials grow beyond those.
 const SLOW_FROM_ATTEMPTS: usize = 32;
 
 /// The number of further attempts after which those pauses double.
@@ -126,29 +130,27 @@ impl Round {
     /// Pauses the round after a refusal, and sets the time from which the nodes are asked to end
     /// it.
     pub(super) fn on_refusal(&mut self, kind: RefusalKind, now: MonotonicTime) {
-        self.refusals = self.refusals.saturating_add(1);
+        let earlier_refusals = self.refusals;
+        self.refusals = earlier_refusals.saturating_add(1);
         self.is_refused_again = self.commitments == CommitmentRequest::Refused;
 
-        // `Unavailable` comes only after minutes of retries, so its pause does not grow. A longer
-        // one would outlast the outage.
-        let refusals = if kind == RefusalKind::Unavailable { 1 } else { self.refusals };
-        let factor = if kind == RefusalKind::Denied { self.slowdown() } else { 1 };
-        self.resume_at = now.plus_ms(pause_ms(refusals).saturating_mul(factor));
+        let usual_pause_ms = to_ms(REFUSAL_BACKOFF.nth(earlier_refusals));
+        self.resume_at = now.plus_ms(match kind {
+            // This comes only after minutes of retries. A growing pause would outlast the outage.
+            RefusalKind::Unavailable => to_ms(REFUSAL_BACKOFF.first()),
+            RefusalKind::Denied => usual_pause_ms.saturating_mul(self.slowdown()),
+            RefusalKind::Conflict | RefusalKind::Failed => usual_pause_ms,
+        });
 
         let CommitmentRequest::DueAt(due_at) = &mut self.commitments else { return };
         match kind {
             // Repeating the attempt would not help.
             RefusalKind::Conflict | RefusalKind::Denied => *due_at = now,
             // The failure may be temporary, so the round is kept for a while after the first one.
-            RefusalKind::Failed | RefusalKind::Unavailable if self.refusals == 1 => {
+            RefusalKind::Failed | RefusalKind::Unavailable if earlier_refusals == 0 => {
                 *due_at = now.plus_ms(REPEAT_MS);
             }
             RefusalKind::Failed | RefusalKind::Unavailable => {}
         }
     }
-}
-
-/// Returns the pause after this many refusals: one second, doubled each time.
-pub(super) fn pause_ms(refusals: u32) -> u64 {
-    500_u64.saturating_mul(2_u64.saturating_pow(refusals)).min(MAX_PAUSE_MS)
 }

@@ -15,13 +15,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use quorate_io::backoff::Backoff;
+
 use crate::chains::driver::{AttemptRecord, AttemptState, Job};
 
 /// The time of an account's next poll.
 #[derive(Debug)]
 pub(super) struct PollSchedule {
-    shortest: Duration,
-    longest: Duration,
+    backoff: Backoff,
     /// The pause that will follow the next poll.
     next_pause: Duration,
     /// `None` if a poll is due.
@@ -43,8 +44,7 @@ struct LastPoll {
 impl PollSchedule {
     pub(super) const fn new(shortest: Duration, longest: Duration) -> Self {
         Self {
-            shortest,
-            longest,
+            backoff: Backoff::new(shortest, longest),
             next_pause: shortest,
             last: None,
             rounds_hash: 0,
@@ -76,9 +76,9 @@ impl PollSchedule {
     }
 
     /// Makes a poll due, and starts again from the shortest interval.
-    pub(super) const fn restart(&mut self) {
+    pub(super) fn restart(&mut self) {
         self.last = None;
-        self.next_pause = self.shortest;
+        self.next_pause = self.backoff.first();
     }
 
     pub(super) const fn poll_now(&mut self) {
@@ -95,7 +95,7 @@ impl PollSchedule {
     pub(super) fn note_poll(&mut self, started: Instant, max_pause: Option<Duration>) {
         let pause = self.next_pause.min(max_pause.unwrap_or(Duration::MAX));
         self.last = Some(LastPoll { started, pause });
-        self.next_pause = self.next_pause.saturating_mul(2).min(self.longest);
+        self.next_pause = self.backoff.after(self.next_pause);
     }
 }
 
