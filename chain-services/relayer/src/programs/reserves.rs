@@ -34,17 +34,14 @@ enum ProvableFamily {
 
 impl ProvableFamily {
     const fn of(chain: Chain) -> Option<Self> {
-        if matches!(chain, Chain::Bitcoin(_)) {
-            Some(Self::Bitcoin)
-        } else if matches!(chain, Chain::Ethereum(_)) {
-            Some(Self::Evm)
-        } else if matches!(
-            chain,
-            Chain::SolanaDevnet | Chain::SolanaLocalnet | Chain::SolanaMainnet
-        ) {
-            Some(Self::Solana)
-        } else {
-            None
+        match chain {
+            Chain::Bitcoin(_) => Some(Self::Bitcoin),
+            Chain::Ethereum(_) => Some(Self::Evm),
+            Chain::SolanaDevnet | Chain::SolanaLocalnet | Chain::SolanaMainnet => {
+                Some(Self::Solana)
+            }
+            #[allow(clippy::allow_attributes, unreachable_patterns, reason = "Tron is optional")]
+            _ => None,
         }
     }
 }
@@ -68,8 +65,13 @@ async fn read(
     tokens: BTreeSet<Asset>,
 ) -> Result<Snapshot, ChainError> {
     let assets: Vec<Asset> = tokens.into_iter().chain([Asset::Native]).collect();
-    let pairs = addresses.iter().flat_map(|it| assets.iter().map(|asset| (*it, *asset)));
-    let pairs: Vec<(Address, Asset)> = pairs.collect();
+    let mut pairs = Vec::new();
+    for &address in addresses {
+        for &asset in &assets {
+            pairs.push((address, asset));
+        }
+    }
+
     let (settings, endpoints) = access.open(chain)?;
     Ok(match family(chain)? {
         ProvableFamily::Bitcoin => bitcoin::holdings::read(endpoints, addresses).await?,
@@ -80,6 +82,7 @@ async fn read(
     })
 }
 
+/// Compares stated balances with the chain.
 async fn compare(
     access: &ChainAccess,
     chain: Chain,

@@ -89,10 +89,12 @@ impl ReserveProof {
         struct Header {
             format: String,
         }
+
         let header: Header = serde_json::from_str(text).map_err(|error| error.to_string())?;
         if header.format != FORMAT {
             return Err(format!("its format is not {FORMAT} but {}", header.format));
         }
+
         let proof: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
         check_challenge(&proof.challenge)?;
         if !(1..=MAX_ACCOUNTS).contains(&proof.accounts.len()) {

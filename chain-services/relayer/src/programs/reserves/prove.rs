@@ -70,11 +70,8 @@ pub enum ProofOutcome {
     Denied(String, Error),
 }
 
-/// The selector of each address, by chain.
-type Candidates = BTreeMap<Chain, BTreeMap<Address, String>>;
-
-/// An error of the request for one wallet.
-type RequestError = (String, Error);
+/// The wallet selector of each address of one chain.
+type Selectors = BTreeMap<Address, String>;
 
 impl FundedAddresses {
     /// Reads the balances of the wallets' main addresses and of their first `deposits` deposit
@@ -92,31 +89,18 @@ impl FundedAddresses {
         Box::pin(async move {
             let mut found =
                 Self { addresses: Vec::new(), left_out: Vec::new(), partly_read: Vec::new() };
-            let mut candidates = Candidates::new();
+            let mut candidates = BTreeMap::<Chain, Selectors>::new();
             for wallet in wallets {
-                let chain = match readable_chain(wallet, access) {
-                    Ok(chain) => chain,
-                    Err(reason) => {
-                        found.left_out.push((wallet.id.clone(), reason));
-                        continue;
+                match readable_chain(wallet, access) {
+                    Ok(chain) => {
+                        let selectors = candidates.entry(chain).or_default();
+                        let has_more =
+                            add_addresses(client, policy, wallet, deposits, selectors).await?;
+                        if has_more {
+                            found.partly_read.push(wallet.id.clone());
+                        }
                     }
-                };
-
-                let own = candidates.entry(chain).or_default();
-                // Wallets may share an address, which must be counted once.
-                own.entry(parse_address(&wallet.address)?).or_insert_with(|| wallet.id.clone());
-                let id = WalletId::parse(&wallet.id).ok();
-                let Some(children) = id.and_then(|id| children_of(policy, &id)) else { continue };
-                let Some(key) = client.wallet(&wallet.id).await?.key else { continue };
-
-                // Funds beyond the watched range are reserves too.
-                let range = DepositAddresses::new(key, &wallet.chain, &children.to_string())?;
-                for index in range.indices().take(deposits) {
-                    let address = parse_address(&range.address(index)?)?;
-                    own.entry(address).or_insert_with(|| format!("{}/{index}", wallet.id));
-                }
-                if range.indices().nth(deposits).is_some() {
-                    found.partly_read.push(wallet.id.clone());
+                    Err(reason) => found.left_out.push((wallet.id.clone(), reason)),
                 }
             }
 
@@ -127,12 +111,11 @@ impl FundedAddresses {
                     super::read(access, chain, &addresses, known_tokens(policy, chain)).await?;
                 for (address, holdings) in snapshot.accounts {
                     let Some(selector) = selectors.remove(&address) else { continue };
-                    let (block, block_hash) = (snapshot.block, snapshot.block_hash.clone());
                     found.addresses.push(FundedAddress {
                         selector,
                         chain,
-                        block,
-                        block_hash,
+                        block: snapshot.block,
+                        block_hash: snapshot.block_hash.clone(),
                         holdings,
                     });
                 }
@@ -179,11 +162,13 @@ impl FundedAddresses {
             let submitted = stream::iter(submissions).buffered(CONCURRENCY).try_collect().await;
             let submitted: Vec<(Wallet, RequestId)> = match submitted {
                 Ok(submitted) => submitted,
-                Err(error) => return denial(error),
+                Err((selector, error)) => return denial(selector, error),
             };
 
             let first = submitted.first().map(|(_, request)| *request);
-            let (mut accounts, mut pending, started) = (Vec::new(), Vec::new(), Instant::now());
+            let started = Instant::now();
+            let mut accounts = Vec::new();
+            let mut pending = Vec::new();
             for (address, (wallet, request)) in self.addresses.iter().zip(submitted) {
                 match signature(client, request, patience.saturating_sub(started.elapsed())).await {
                     Ok(released) => accounts.push(address.account(&wallet, challenge, &released)),
@@ -192,7 +177,7 @@ impl FundedAddresses {
                     ) => {
                         pending.push(PendingSignature { wallet: wallet.id, request });
                     }
-                    Err(error) => return denial((wallet.id, error)),
+                    Err(error) => return denial(wallet.id, error),
                 }
                 on_step();
             }
@@ -206,6 +191,7 @@ impl FundedAddresses {
 }
 
 impl FundedAddress {
+    /// Requests the signature of its ownership message.
     async fn submit(
         &self,
         client: &Client,
@@ -218,12 +204,15 @@ impl FundedAddress {
         let request =
             RepeatableRequest { wallet: &self.selector, raw_tx, kind: "reserves", purpose };
         let id = initiator.submit_or_resume(client, request).await?;
+
         // The first denial stops the run, so that a missing rule does not cause thousands.
         let status = client.status(id).await?;
-        match status.obstacle().filter(|_| status.state == State::Denied) {
-            Some(error) => Err(error),
-            None => Ok((wallet, id)),
+        if status.state == State::Denied
+            && let Some(error) = status.obstacle()
+        {
+            return Err(error);
         }
+        Ok((wallet, id))
     }
 
     fn account(&self, wallet: &Wallet, challenge: &str, released: &Released) -> ProofAccount {
@@ -253,6 +242,30 @@ impl FundedAddress {
     }
 }
 
+/// Adds a wallet's main address and its first `deposits` deposit addresses, and returns whether it
+/// has more. Wallets may share an address, which keeps its first selector so that it counts once.
+async fn add_addresses(
+    client: &Client,
+    policy: &Document,
+    wallet: &Wallet,
+    deposits: usize,
+    selectors: &mut Selectors,
+) -> Result<bool, ChainError> {
+    selectors.entry(parse_address(&wallet.address)?).or_insert_with(|| wallet.id.clone());
+
+    let Ok(id) = WalletId::parse(&wallet.id) else { return Ok(false) };
+    let Some(children) = children_of(policy, &id) else { return Ok(false) };
+    let Some(key) = client.wallet(&wallet.id).await?.key else { return Ok(false) };
+
+    // Funds beyond the watched range are reserves too.
+    let range = DepositAddresses::new(key, &wallet.chain, &children.to_string())?;
+    for index in range.indices().take(deposits) {
+        let address = parse_address(&range.address(index)?)?;
+        selectors.entry(address).or_insert_with(|| format!("{}/{index}", wallet.id));
+    }
+    Ok(range.indices().nth(deposits).is_some())
+}
+
 /// Returns a wallet's chain, or the reason to leave the wallet out.
 fn readable_chain(wallet: &Wallet, access: &ChainAccess) -> Result<Chain, String> {
     match Chain::parse(&wallet.chain).ok().filter(|chain| is_provable(*chain)) {
@@ -278,7 +291,8 @@ async fn signature(client: &Client, id: RequestId, patience: Duration) -> Result
     client.fetch(id).await
 }
 
-fn denial((wallet, error): RequestError) -> Result<ProofOutcome, Error> {
+/// Turns a denial of a wallet's request into an outcome, and passes other errors on.
+fn denial(wallet: String, error: Error) -> Result<ProofOutcome, Error> {
     match error {
         Error::Fix(Fix::Denied { .. }) => Ok(ProofOutcome::Denied(wallet, error)),
         other => Err(other),

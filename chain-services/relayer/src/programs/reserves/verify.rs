@@ -91,21 +91,28 @@ impl ReserveReport {
     ) -> BoxFuture<'a, Result<(), ChainError>> {
         Box::pin(async move {
             // A missing endpoint is reported before the slow part.
-            self.chains.keys().try_for_each(|chain| access.open(*chain).map(drop))?;
+            for chain in self.chains.keys() {
+                access.open(*chain)?;
+            }
+
             for (chain, reserves) in &mut self.chains {
                 on_chain(*chain);
                 let comparison = super::compare(access, *chain, &reserves.snapshot).await?;
                 reserves.newest_block = Some(comparison.newest_block);
-                self.problems
-                    .extend(comparison.mismatches.iter().map(|it| format!("{chain}: {it}")));
+                for mismatch in &comparison.mismatches {
+                    self.problems.push(format!("{chain}: {mismatch}"));
+                }
             }
             Ok(())
         })
     }
 
+    /// Checks one account, and adds its holdings to its chain's totals.
     fn add(&mut self, challenge: &str, account: &ProofAccount) -> Result<(), &'static str> {
-        let chain = Chain::parse(&account.chain).ok().filter(|it| it.to_string() == account.chain);
-        let chain = chain.ok_or("unknown chain")?;
+        let chain = match Chain::parse(&account.chain) {
+            Ok(chain) if chain.to_string() == account.chain => chain,
+            _ => return Err("unknown chain"),
+        };
         let family = ProvableFamily::of(chain).ok_or("unsupported chain")?;
         let address = verify_ownership(challenge, chain, account)?;
         let holdings = parse_holdings(chain, family, account)?;
@@ -119,8 +126,8 @@ impl ReserveReport {
             totals: BTreeMap::new(),
             newest_block: None,
         });
-        if (reserves.block(), reserves.block_hash())
-            != (account.block, account.block_hash.as_deref())
+        if reserves.block() != account.block
+            || reserves.block_hash() != account.block_hash.as_deref()
         {
             return Err(
                 "its block differs from the chain's other accounts, so funds could count twice",
@@ -129,8 +136,10 @@ impl ReserveReport {
         if reserves.snapshot.accounts.contains_key(&address) {
             return Err("duplicate address");
         }
-        if !holdings.coins.iter().all(|coin| reserves.outpoints.insert(coin.outpoint)) {
-            return Err("duplicate coin");
+        for coin in &holdings.coins {
+            if !reserves.outpoints.insert(coin.outpoint) {
+                return Err("duplicate coin");
+            }
         }
 
         for (asset, amount) in &holdings.balances {
@@ -150,21 +159,28 @@ fn verify_ownership(
 ) -> Result<Address, &'static str> {
     let scheme = Scheme::parse(&account.scheme).ok_or("unknown signature scheme")?;
     let public_key = hex::decode(&account.public_key).map_err(|_| "malformed public key")?;
-    let address = address::at(chain, scheme, &public_key).ok();
-    let address = address.filter(|it| it.to_string() == account.address);
-    let address = address.ok_or("the address does not belong to the public key")?;
+    let address = match address::at(chain, scheme, &public_key) {
+        Ok(address) if address.to_string() == account.address => address,
+        _ => return Err("the address does not belong to the public key"),
+    };
+
     let text = ownership_message(challenge, chain, &account.address);
     if text != account.message {
         return Err("the message does not match the challenge, chain and address");
     }
-    let (key, raw) = (RootKey { scheme, public_key }, message::from_text(chain.family(), &text));
+
+    let key = RootKey { scheme, public_key };
+    let raw = message::from_text(chain.family(), &text);
     let signature = hex::decode(&account.raw_signature).map_err(|_| "malformed raw signature")?;
     let decoded = transaction::decode(chain, &raw, &key, &[]).map_err(|_| "invalid message")?;
     if !matches!(decoded.tasks.as_slice(), [task] if task.is_signed_by(&key, &signature)) {
         return Err("invalid signature");
     }
+
+    // Readers may check the printed signature with other tools, so it must be the same one.
     let assembled = transaction::assemble(chain, &raw, &key, &[], &[signature]);
-    if !assembled.is_ok_and(|it| message::printed(chain.family(), &it) == account.signature) {
+    if !assembled.is_ok_and(|signed| message::printed(chain.family(), &signed) == account.signature)
+    {
         return Err("the signature differs from the raw signature");
     }
     Ok(address)
@@ -177,10 +193,12 @@ fn parse_holdings(
 ) -> Result<Holdings, &'static str> {
     let mut balances = BTreeMap::new();
     for holding in &account.holdings {
-        let is_on_chain = |asset: &Asset| token_address(*asset).is_none_or(|it| it.is_on(chain));
-        let asset = Asset::parse(&holding.asset).ok().filter(is_on_chain);
         let amount = Amount::parse(&holding.amount).map_err(|_| "malformed amount")?;
-        if balances.insert(asset.ok_or("an asset is not of this chain")?, amount).is_some() {
+        let asset = match Asset::parse(&holding.asset) {
+            Ok(asset) if token_address(asset).is_none_or(|token| token.is_on(chain)) => asset,
+            _ => return Err("an asset is not of this chain"),
+        };
+        if balances.insert(asset, amount).is_some() {
             return Err("duplicate asset");
         }
     }
@@ -210,10 +228,10 @@ fn parse_coin(coin: &ProofCoin) -> Option<Utxo> {
 fn is_block_hash(family: ProvableFamily, hash: Option<&str>) -> bool {
     let digits = match family {
         ProvableFamily::Bitcoin => hash,
-        ProvableFamily::Evm => hash.and_then(|it| it.strip_prefix("0x")),
+        ProvableFamily::Evm => hash.and_then(|hash| hash.strip_prefix("0x")),
         ProvableFamily::Solana => return hash.is_none(),
     };
-    digits.is_some_and(|it| {
-        it.len() == 64 && it.bytes().all(|c| matches!(c, b'0'..=b'9' | b'a'..=b'f'))
+    digits.is_some_and(|digits| {
+        digits.len() == 64 && digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
     })
 }

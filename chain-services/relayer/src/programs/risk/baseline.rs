@@ -29,21 +29,28 @@ impl Baseline {
     /// Computes the statistics of payments, which must be in time order.
     pub(super) fn of<'p>(payments: impl Iterator<Item = &'p Payment>, rules: &RiskRules) -> Self {
         let mut baseline = Self::default();
-        let (mut days, mut windows, mut first_ms) = (BTreeSet::new(), BTreeMap::new(), None);
+        let mut first_ms = None;
+        let mut days = BTreeSet::new();
+        let mut windows = BTreeMap::new();
         for payment in payments {
             let at_ms = payment.at_ms;
             baseline.payments = baseline.payments.saturating_add(1);
             baseline.span_ms = at_ms.saturating_sub(*first_ms.get_or_insert(at_ms));
             days.insert(at_ms / DAY_MS);
             increment(&mut baseline.hours, hour_of(at_ms));
-            if let Some(window) = rules.burst.and_then(|it| at_ms.checked_div(it.window_ms)) {
+            if let Some(burst) = rules.burst
+                && let Some(window) = at_ms.checked_div(burst.window_ms)
+            {
                 increment(&mut windows, window);
             }
             for (asset, total) in payment.totals() {
                 baseline.amounts.entry(asset).or_default().push(total);
             }
         }
-        baseline.amounts.values_mut().for_each(|amounts| amounts.sort_unstable());
+
+        for amounts in baseline.amounts.values_mut() {
+            amounts.sort_unstable();
+        }
         baseline.active_days = to_u64(days.len());
         let mut counts: Vec<u64> = windows.into_values().collect();
         counts.sort_unstable();
@@ -57,7 +64,10 @@ impl Baseline {
 
     /// Returns a percentile of an asset's amounts, or `None` if there are fewer than `min_payments`.
     pub(super) fn amount_at(&self, asset: Asset, rank: u64, min_payments: u64) -> Option<Amount> {
-        let amounts = self.amounts.get(&asset).filter(|it| to_u64(it.len()) >= min_payments)?;
+        let amounts = self.amounts.get(&asset)?;
+        if to_u64(amounts.len()) < min_payments {
+            return None;
+        }
         percentile(amounts, rank)
     }
 

@@ -97,6 +97,7 @@ pub(super) fn join_reasons(reasons: &[(AnomalyRule, String)]) -> String {
             joined = longer;
         }
     }
+
     match reasons.first() {
         Some((rule, _)) if joined.is_empty() => format!("Flagged by rule {}.", rule.as_str()),
         _ => joined,

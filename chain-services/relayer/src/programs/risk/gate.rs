@@ -85,6 +85,7 @@ impl RiskGate {
             let RiskGateSettings { listen, key, rules, history_ms } = settings;
             loopback::check_address(listen).map_err(RiskGateError::Settings)?;
             let tracker = Tracker::load(client, rules, history_ms, progress).await?;
+
             let failure = |error| RiskGateError::Listen(listen, error);
             let listener = TcpListener::bind(listen).await.map_err(failure)?;
             let address = listener.local_addr().map_err(failure)?;
@@ -134,6 +135,7 @@ impl Responder {
         }
     }
 
+    /// Returns the signed answer to a question, as JSON.
     async fn answer(&self, request: Request<Incoming>) -> Result<String, (StatusCode, String)> {
         if request.method() != Method::POST {
             return Err((StatusCode::METHOD_NOT_ALLOWED, "send the question with POST".to_owned()));
@@ -141,14 +143,17 @@ impl Responder {
         if request.headers().contains_key(ORIGIN) {
             return Err((StatusCode::FORBIDDEN, "requests from browsers are refused".to_owned()));
         }
+
         let invalid = |message| (StatusCode::BAD_REQUEST, message);
         let body = loopback::read_body(request, MAX_QUESTION).await.map_err(invalid)?;
         let id = question::request_id(&body, self.tracker.decoder().policy.cluster_id());
         let id = id.map_err(invalid)?;
+
         let reason = self.tracker.reason_to_ask(id).await;
         let reason = reason.map_err(|error| {
             (StatusCode::SERVICE_UNAVAILABLE, format!("failed to assess request {id}: {error}"))
         })?;
+
         let answer = if reason.is_some() { Answer::Ask } else { Answer::Go };
         let signature = hex::encode(self.key.sign(&signed_bytes(answer, &body)).to_bytes());
         let reason = reason.unwrap_or_default();

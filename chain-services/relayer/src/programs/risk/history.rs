@@ -20,17 +20,25 @@ use super::{
 #[derive(Debug, Default)]
 pub(super) struct History {
     wallets: BTreeMap<String, WalletHistory>,
-    /// The times of the first and the last release of a payment to each recipient.
-    recipients: BTreeMap<(Chain, Address), (u64, u64)>,
+    recipients: BTreeMap<(Chain, Address), ReleaseTimes>,
+}
+
+/// The times of the first and the last release of a payment to a recipient.
+#[derive(Debug)]
+struct ReleaseTimes {
+    first_ms: u64,
+    last_ms: u64,
 }
 
 #[derive(Debug, Default)]
 struct WalletHistory {
+    /// By submission time and id.
     requests: BTreeMap<(u64, RequestId), Entry>,
     /// The number of releases recorded since the baseline was computed.
     new_releases: u64,
-    /// The baseline, and the UTC day on which it was computed.
-    baseline: Option<(u64, Baseline)>,
+    baseline: Baseline,
+    /// The UTC day on which the baseline was computed, if it was.
+    baseline_day: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -51,17 +59,19 @@ impl WalletHistory {
     /// each release while it has too few payments.
     fn refresh_baseline(&mut self, rules: &RiskRules, now_ms: u64) {
         let today = now_ms / DAY_MS;
-        let is_current = self.baseline.as_ref().is_some_and(|(day, baseline)| {
-            let is_usable = baseline.payments >= rules.min_payments;
-            *day >= today && self.new_releases < if is_usable { baseline.payments } else { 1 }
-        });
-        if !is_current {
-            let released = self
-                .within(rules.baseline_ms, now_ms)
-                .filter(|entry| entry.released_ms.is_some_and(|ms| ms <= now_ms));
-            let baseline = Baseline::of(released.map(|entry| &*entry.payment), rules);
-            (self.baseline, self.new_releases) = (Some((today, baseline)), 0);
+        let is_usable = self.baseline.payments >= rules.min_payments;
+        let releases_until_refresh = if is_usable { self.baseline.payments } else { 1 };
+        let is_from_today = self.baseline_day.is_some_and(|day| day >= today);
+        if is_from_today && self.new_releases < releases_until_refresh {
+            return;
         }
+
+        let released = self
+            .within(rules.baseline_ms, now_ms)
+            .filter(|entry| entry.released_ms.is_some_and(|ms| ms <= now_ms));
+        self.baseline = Baseline::of(released.map(|entry| &*entry.payment), rules);
+        self.baseline_day = Some(today);
+        self.new_releases = 0;
     }
 }
 
@@ -78,17 +88,26 @@ impl History {
     /// Adds a request, or the release of a known one. Repeating it changes nothing.
     pub(super) fn record(&mut self, payment: &Arc<Payment>, released_ms: Option<u64>) {
         let wallet = self.wallets.entry(payment.wallet.clone()).or_default();
-        let entry = (wallet.requests.entry((payment.at_ms, payment.id)))
+        let entry = wallet
+            .requests
+            .entry((payment.at_ms, payment.id))
             .or_insert_with(|| Entry { payment: Arc::clone(payment), released_ms: None });
-        let (None, Some(released_ms)) = (entry.released_ms, released_ms) else { return };
+        let Some(released_ms) = released_ms else { return };
+        if entry.released_ms.is_some() {
+            return;
+        }
+
         // A payment must not count as its own precedent.
-        let ms = released_ms.max(payment.at_ms.saturating_add(1));
-        entry.released_ms = Some(ms);
+        let released_ms = released_ms.max(payment.at_ms.saturating_add(1));
+        entry.released_ms = Some(released_ms);
         wallet.new_releases = wallet.new_releases.saturating_add(1);
+
         for transfer in &payment.transfers {
             let times = self.recipients.entry((payment.chain, transfer.recipient));
-            let (first, last) = times.or_insert((ms, ms));
-            (*first, *last) = (ms.min(*first), ms.max(*last));
+            let times =
+                times.or_insert(ReleaseTimes { first_ms: released_ms, last_ms: released_ms });
+            times.first_ms = times.first_ms.min(released_ms);
+            times.last_ms = times.last_ms.max(released_ms);
         }
     }
 
@@ -96,7 +115,7 @@ impl History {
     /// submitted.
     pub(super) fn was_paid_before(&self, payment: &Payment, recipient: Address) -> bool {
         let times = self.recipients.get(&(payment.chain, recipient));
-        times.is_some_and(|(first_ms, _)| *first_ms <= payment.at_ms)
+        times.is_some_and(|times| times.first_ms <= payment.at_ms)
     }
 
     /// Returns the requests of a payment's wallet in the period that ends with it, released or not.
@@ -105,8 +124,9 @@ impl History {
         payment: &Payment,
         period_ms: u64,
     ) -> impl Iterator<Item = &'h Payment> + use<'h> {
-        let (wallet, until_ms) = (self.wallets.get(&payment.wallet), payment.at_ms);
-        let entries = wallet.into_iter().flat_map(move |it| it.within(period_ms, until_ms));
+        let until_ms = payment.at_ms;
+        let wallet = self.wallets.get(&payment.wallet);
+        let entries = wallet.into_iter().flat_map(move |wallet| wallet.within(period_ms, until_ms));
         entries.map(|entry| &*entry.payment)
     }
 
@@ -122,9 +142,9 @@ impl History {
         if let Some(wallet) = self.wallets.get_mut(&payment.wallet) {
             wallet.refresh_baseline(rules, payment.at_ms);
         }
+
         let empty = Baseline::default();
-        let cached = self.wallets.get(&payment.wallet).and_then(|it| it.baseline.as_ref());
-        let baseline = cached.map_or(&empty, |(_, baseline)| baseline);
+        let baseline = self.wallets.get(&payment.wallet).map_or(&empty, |wallet| &wallet.baseline);
         Assessment { rules, history: self, baseline, payment }.findings(thresholds)
     }
 
@@ -135,10 +155,11 @@ impl History {
         times.sort_unstable();
         let oldest_kept = times.len().checked_sub(max_requests).and_then(|at| times.get(at));
         let from_ms = from_ms.max(oldest_kept.copied().unwrap_or(0));
+
         self.wallets.retain(|_, wallet| {
             wallet.requests = wallet.requests.split_off(&(from_ms, RequestId::from_bytes([0; 32])));
             !wallet.requests.is_empty()
         });
-        self.recipients.retain(|_, (_, last_ms)| *last_ms >= from_ms);
+        self.recipients.retain(|_, times| times.last_ms >= from_ms);
     }
 }

@@ -41,14 +41,14 @@ pub(super) struct Outgoing {
 impl Payment {
     /// Returns the sum of its transfers of an asset, without the fee.
     pub(super) fn total(&self, asset: Asset) -> Amount {
-        let own = self.transfers.iter().filter(|it| it.asset == asset);
-        own.fold(Amount::ZERO, |sum, it| sum.saturating_add(it.amount))
+        let own = self.transfers.iter().filter(|transfer| transfer.asset == asset);
+        own.fold(Amount::ZERO, |sum, transfer| sum.saturating_add(transfer.amount))
     }
 
     /// Returns the sum of each asset that it moves.
     pub(super) fn totals(&self) -> BTreeMap<Asset, Amount> {
         let mut totals = BTreeMap::new();
-        for transfer in self.transfers.iter().filter(|it| !it.amount.is_zero()) {
+        for transfer in self.transfers.iter().filter(|transfer| !transfer.amount.is_zero()) {
             let total = totals.entry(transfer.asset).or_insert(Amount::ZERO);
             *total = total.saturating_add(transfer.amount);
         }
@@ -103,7 +103,8 @@ impl Decoder {
         }
 
         let id = wallet_id(&intent.wallet);
-        let (wallet, keys) = self.wallet(id).zip(self.keys.get(id)).ok_or(Undecodable)?;
+        let wallet = self.wallet(id).ok_or(Undecodable)?;
+        let keys = self.keys.get(id).ok_or(Undecodable)?;
         if intent.chain != wallet.chain.to_string() {
             return Err(Undecodable);
         }
@@ -119,11 +120,18 @@ impl Decoder {
             }
         };
 
-        let transfers: Vec<Outgoing> = (transaction.transfers.iter().enumerate())
-            .filter(|(index, transfer)| !sweeps.contains(index) && leaves_wallet(transfer))
-            .map(|(_, it)| Outgoing { recipient: it.to, asset: it.asset, amount: it.amount })
-            .collect();
-        Ok((!transfers.is_empty()).then(|| Payment {
+        let mut transfers = Vec::new();
+        for (index, transfer) in transaction.transfers.iter().enumerate() {
+            if !sweeps.contains(&index) && leaves_wallet(transfer) {
+                let Transfer { to, asset, amount, .. } = *transfer;
+                transfers.push(Outgoing { recipient: to, asset, amount });
+            }
+        }
+        if transfers.is_empty() {
+            return Ok(None);
+        }
+
+        Ok(Some(Payment {
             id: status.id,
             wallet: id.to_owned(),
             chain: wallet.chain,
@@ -135,13 +143,20 @@ impl Decoder {
     /// Returns the amounts above which the policy requires approvals for a wallet.
     pub(super) fn thresholds(&self, wallet: &str) -> Vec<(Asset, Amount)> {
         let Some(wallet) = self.wallet(wallet) else { return Vec::new() };
-        (self.policy.rules().iter())
-            .filter(|rule| rule.effect == Effect::Allow && !rule.require.is_empty())
-            .filter(|rule| covers(rule, wallet))
-            .filter_map(|rule| {
-                Some((*rule.matches.assets.as_ref()?.first()?, rule.matches.amount_over?))
-            })
-            .collect()
+
+        let mut thresholds = Vec::new();
+        for rule in self.policy.rules() {
+            let needs_approvals = rule.effect == Effect::Allow && !rule.require.is_empty();
+            if needs_approvals
+                && covers(rule, wallet)
+                && let Some(assets) = &rule.matches.assets
+                && let Some(&asset) = assets.first()
+                && let Some(amount) = rule.matches.amount_over
+            {
+                thresholds.push((asset, amount));
+            }
+        }
+        thresholds
     }
 
     /// Words findings with the policy's units.

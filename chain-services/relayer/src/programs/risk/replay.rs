@@ -1,6 +1,6 @@
 //! Applies the rules to past requests.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use quorate_client::{Client, Error, Fix, RequestId, State, Status, TransferState};
@@ -11,7 +11,7 @@ use quorate_policy::{
 use super::{
     finding::AnomalyRule,
     history::History,
-    payment::{Decoder, Undecodable},
+    payment::{Decoder, Payment, Undecodable},
     requests::{released_ms, scan},
     settings::RiskRules,
 };
@@ -59,9 +59,17 @@ pub struct RiskReplay {
     pub is_truncated: bool,
 }
 
+/// A payment, with what has become of its request.
+struct PastRequest {
+    payment: Arc<Payment>,
+    state: State,
+    released_ms: Option<u64>,
+    is_transfer: bool,
+}
+
 fn is_transfer(status: &Status) -> bool {
     SignedIntent::decode(&status.signed_intent)
-        .is_ok_and(|it| PayloadKind::of(&it.intent().raw_tx) == Some(PayloadKind::Transfer))
+        .is_ok_and(|signed| PayloadKind::of(&signed.intent().raw_tx) == Some(PayloadKind::Transfer))
 }
 
 impl RiskReplay {
@@ -78,56 +86,44 @@ impl RiskReplay {
     ) -> BoxFuture<'a, Result<Self, Error>> {
         Box::pin(async move {
             let decoder = Decoder::fetch(client).await?;
-            if let Some(id) = query.wallet.as_ref().filter(|id| decoder.wallet(id).is_none()) {
+            if let Some(id) = &query.wallet
+                && decoder.wallet(id).is_none()
+            {
                 let message = format!("the active policy has no wallet {id}");
                 return Err(Fix::Unknown { message }.into());
             }
-            let (mut replay, mut requests) = (Self::default(), Vec::new());
-            let mut transfers = BTreeSet::new();
+
+            let mut replay = Self::default();
+            let mut requests = Vec::new();
             let visit = |status: &Status| match decoder.decode(status) {
-                Ok(payment) => {
-                    transfers.extend(is_transfer(status).then_some(*status.id.as_bytes()));
-                    requests.extend(
-                        payment.map(|it| (Arc::new(it), status.state, released_ms(status))),
-                    );
-                }
+                Ok(Some(payment)) => requests.push(PastRequest {
+                    payment: Arc::new(payment),
+                    state: status.state,
+                    released_ms: released_ms(status),
+                    is_transfer: is_transfer(status),
+                }),
+                Ok(None) => {}
                 Err(Undecodable) => replay.skipped = replay.skipped.saturating_add(1),
             };
             let from_ms = query.since_ms.saturating_sub(query.history_ms);
             let is_complete = scan(client, from_ms, visit, progress).await?;
             replay.is_truncated = !is_complete;
-            requests.sort_by_key(|(payment, ..)| (payment.at_ms, payment.id));
+            requests.sort_by_key(|request| (request.payment.at_ms, request.payment.id));
 
             let mut history = History::default();
-            for (payment, state, released_ms) in requests {
+            for request in requests {
+                let payment = &request.payment;
                 let is_selected = query.wallet.as_ref().is_none_or(|id| *id == payment.wallet);
                 if is_selected && payment.at_ms >= query.since_ms {
                     replay.payments = replay.payments.saturating_add(1);
                     let findings =
-                        history.assess(rules, &decoder.thresholds(&payment.wallet), &payment);
-                    let format = |(asset, total)| {
-                        format_amount(&decoder.policy, payment.chain, asset, total)
-                    };
-                    replay.flagged.extend((!findings.is_empty()).then(|| FlaggedRequest {
-                        id: payment.id,
-                        wallet: payment.wallet.clone(),
-                        created_ms: payment.at_ms,
-                        state,
-                        transfer_state: None,
-                        amounts: payment.totals().into_iter().map(format).collect(),
-                        reasons: decoder.reasons(payment.chain, &findings),
-                    }));
+                        history.assess(rules, &decoder.thresholds(&payment.wallet), payment);
+                    if !findings.is_empty() {
+                        let reasons = decoder.reasons(payment.chain, &findings);
+                        replay.flagged.push(flag(client, &decoder, &request, reasons).await?);
+                    }
                 }
-                history.record(&payment, released_ms);
-            }
-            for flagged in
-                replay.flagged.iter_mut().filter(|it| transfers.contains(it.id.as_bytes()))
-            {
-                flagged.transfer_state = match client.transfer(flagged.id).await {
-                    // It was archived during the replay.
-                    Err(Error::Fix(Fix::Unknown { .. })) => None,
-                    transfer => Some(transfer?.state),
-                };
+                history.record(payment, request.released_ms);
             }
             Ok(replay)
         })
@@ -136,6 +132,39 @@ impl RiskReplay {
     /// Returns the number of payments that a rule flags.
     #[must_use]
     pub fn count(&self, rule: AnomalyRule) -> usize {
-        self.flagged.iter().filter(|it| it.reasons.iter().any(|(by, _)| *by == rule)).count()
+        self.flagged
+            .iter()
+            .filter(|request| request.reasons.iter().any(|(by, _)| *by == rule))
+            .count()
     }
+}
+
+/// Describes a request with its current state.
+async fn flag(
+    client: &Client,
+    decoder: &Decoder,
+    request: &PastRequest,
+    reasons: Vec<(AnomalyRule, String)>,
+) -> Result<FlaggedRequest, Error> {
+    let payment = &request.payment;
+    let transfer_state = if request.is_transfer {
+        match client.transfer(payment.id).await {
+            // It was archived during the replay.
+            Err(Error::Fix(Fix::Unknown { .. })) => None,
+            transfer => Some(transfer?.state),
+        }
+    } else {
+        None
+    };
+
+    let format = |(asset, total)| format_amount(&decoder.policy, payment.chain, asset, total);
+    Ok(FlaggedRequest {
+        id: payment.id,
+        wallet: payment.wallet.clone(),
+        created_ms: payment.at_ms,
+        state: request.state,
+        transfer_state,
+        amounts: payment.totals().into_iter().map(format).collect(),
+        reasons,
+    })
 }

@@ -15,7 +15,9 @@ pub(super) async fn scan(
     progress: impl Fn(usize),
 ) -> Result<bool, Error> {
     let mut query = Query::default();
-    (query.from_ms, query.limit) = (from_ms, PAGE_SIZE);
+    query.from_ms = from_ms;
+    query.limit = PAGE_SIZE;
+
     let mut count = 0_usize;
     while count < MAX_REQUESTS {
         let page = client.list_page(&query).await?;
@@ -32,5 +34,5 @@ pub(super) async fn scan(
 
 /// Returns the time of a request's release, if it is released.
 pub(super) fn released_ms(status: &Status) -> Option<u64> {
-    (status.state == State::Released).then_some(status.updated_ms)
+    if status.state == State::Released { Some(status.updated_ms) } else { None }
 }

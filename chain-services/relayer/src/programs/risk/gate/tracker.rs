@@ -1,6 +1,6 @@
 //! Keeps a running gate's history and policy up to date, and remembers its answers.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
@@ -69,6 +69,28 @@ struct TrackerState {
     answer_order: VecDeque<RequestId>,
 }
 
+impl TrackerState {
+    fn remember_answer(&mut self, id: RequestId, answer: Option<String>) {
+        self.answers.insert(id, answer);
+        self.answer_order.push_back(id);
+        if self.answer_order.len() > MAX_ANSWERS
+            && let Some(oldest) = self.answer_order.pop_front()
+        {
+            self.answers.remove(&oldest);
+        }
+    }
+
+    /// Forgets the requests older than `history_ms`: once an hour, or when there are too many.
+    fn prune_if_due(&mut self, now_ms: u64, history_ms: u64) {
+        let is_full = self.history.len() > MAX_REQUESTS.saturating_add(MAX_REQUESTS / 10);
+        if is_full || now_ms.abs_diff(self.pruned_ms) >= HOUR_MS {
+            self.history.prune(now_ms.saturating_sub(history_ms), MAX_REQUESTS);
+            self.open.retain(|id, open| self.history.get(&open.wallet, open.at_ms, *id).is_some());
+            self.pruned_ms = now_ms;
+        }
+    }
+}
+
 impl Tracker {
     pub(super) async fn load(
         client: Client,
@@ -86,13 +108,9 @@ impl Tracker {
         Arc::clone(&self.decoder.lock())
     }
 
-    fn state(&self) -> MutexGuard<'_, TrackerState> {
-        self.state.lock()
-    }
-
     /// Returns the reason to ask for approvals, or `None` if no rule flags the request.
     pub(super) async fn reason_to_ask(&self, id: RequestId) -> Result<Option<String>, AssessError> {
-        if let Some(answer) = self.state().answers.get(&id) {
+        if let Some(answer) = self.state.lock().answers.get(&id) {
             return Ok(answer.clone());
         }
         let status = self.client.status(id).await?;
@@ -109,34 +127,31 @@ impl Tracker {
             }
         };
         let Some(payment) = payment else { return Ok(None) };
+
         // An earlier payment to a new recipient may have been released since the last sync.
         for earlier in self.open_requests_to_new_recipients(&payment) {
             self.poll(earlier).await?;
         }
 
-        let (decoder, mut state) = (self.decoder(), self.state());
+        let decoder = self.decoder();
+        let mut state = self.state.lock();
+        // Another question may have been answered during the polls.
         if let Some(answer) = state.answers.get(&id) {
             return Ok(answer.clone());
         }
         let thresholds = decoder.thresholds(&payment.wallet);
         let findings = state.history.assess(&self.rules, &thresholds, &payment);
         let reasons = decoder.reasons(payment.chain, &findings);
-        let answer = (!reasons.is_empty()).then(|| join_reasons(&reasons));
-        state.answers.insert(id, answer.clone());
-        state.answer_order.push_back(id);
-        if state.answer_order.len() > MAX_ANSWERS
-            && let Some(oldest) = state.answer_order.pop_front()
-        {
-            state.answers.remove(&oldest);
-        }
+        let answer = if reasons.is_empty() { None } else { Some(join_reasons(&reasons)) };
+        state.remember_answer(id, answer.clone());
         drop(state);
+
         for (rule, reason) in &reasons {
-            let (wallet, rule) = (&payment.wallet, rule.as_str());
             tracing::info!(
                 target: LOG_TARGET,
                 request = %id,
-                wallet,
-                rule,
+                wallet = payment.wallet,
+                rule = rule.as_str(),
                 reason,
                 "request flagged"
             );
@@ -169,21 +184,13 @@ impl Tracker {
         for id in self.next_polls() {
             self.poll(id).await?;
         }
-        let (now_ms, mut state) = (now_ms(), self.state());
-        let is_full = state.history.len() > MAX_REQUESTS.saturating_add(MAX_REQUESTS / 10);
-        if is_full || now_ms.abs_diff(state.pruned_ms) >= HOUR_MS {
-            let TrackerState { history, open, pruned_ms, .. } = &mut *state;
-            history.prune(now_ms.saturating_sub(self.history_ms), MAX_REQUESTS);
-            open.retain(|id, it| history.get(&it.wallet, it.at_ms, *id).is_some());
-            *pruned_ms = now_ms;
-        }
+        self.state.lock().prune_if_due(now_ms(), self.history_ms);
         Ok(())
     }
 
     async fn refresh_policy(&self) -> Result<(), Error> {
         // Each fetch has every node sign a report.
-        let known = Arc::clone(&self.decoder.lock());
-        if known.is_current(&self.client).await? {
+        if self.decoder().is_current(&self.client).await? {
             return Ok(());
         }
 
@@ -193,9 +200,11 @@ impl Tracker {
     }
 
     async fn list_new_requests(&self, progress: impl Fn(usize)) -> Result<(), Error> {
-        let (now_ms, mut newest_ms) = (now_ms(), self.state().listed_until_ms);
+        let now_ms = now_ms();
+        let mut newest_ms = self.state.lock().listed_until_ms;
         let from_ms = newest_ms.saturating_sub(OVERLAP_MS);
         let from_ms = from_ms.max(now_ms.saturating_sub(self.history_ms));
+
         let visit = |status: &Status| {
             newest_ms = newest_ms.max(status.created_ms);
             if let Err(error) = self.observe(status) {
@@ -213,19 +222,21 @@ impl Tracker {
                 "history truncated to the newest {MAX_REQUESTS} requests"
             );
         }
+
         // A time in the future would hide the requests before it.
-        self.state().listed_until_ms = newest_ms.min(now_ms);
+        self.state.lock().listed_until_ms = newest_ms.min(now_ms);
         Ok(())
     }
 
     /// Records a request's status, and returns its payment if it has one.
     fn observe(&self, status: &Status) -> Result<Option<Arc<Payment>>, Undecodable> {
         let wallet = wallet_id(&status.wallet);
-        let mut payment = self.state().history.get(wallet, status.created_ms, status.id);
+        let mut payment = self.state.lock().history.get(wallet, status.created_ms, status.id);
         if payment.is_none() {
             payment = self.decoder().decode(status)?.map(Arc::new);
         }
-        let mut state = self.state();
+
+        let mut state = self.state.lock();
         state.open.remove(&status.id);
         if let Some(payment) = &payment {
             state.history.record(payment, released_ms(status));
@@ -243,13 +254,14 @@ impl Tracker {
             Err(error) => return Err(error),
         };
         if !is_tracked {
-            self.state().open.remove(&id);
+            self.state.lock().open.remove(&id);
         }
         Ok(())
     }
 
+    /// Returns the next open requests to poll. Each gets its turn before any gets another.
     fn next_polls(&self) -> Vec<RequestId> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.unpolled.is_empty() {
             state.unpolled = state.open.keys().copied().collect();
         }
@@ -258,18 +270,20 @@ impl Tracker {
     }
 
     fn open_requests_to_new_recipients(&self, payment: &Payment) -> Vec<RequestId> {
-        let state = self.state();
-        let recipients = payment.transfers.iter().map(|it| it.recipient);
-        let new: BTreeSet<_> =
-            recipients.filter(|it| !state.history.was_paid_before(payment, *it)).collect();
+        let state = self.state.lock();
+        let recipients = payment.transfers.iter().map(|transfer| transfer.recipient);
+        let new: BTreeSet<_> = recipients
+            .filter(|recipient| !state.history.was_paid_before(payment, *recipient))
+            .collect();
         if new.is_empty() {
             return Vec::new();
         }
-        (state.open.values())
-            .filter(|other| other.id != payment.id && other.chain == payment.chain)
-            .filter(|other| other.transfers.iter().any(|it| new.contains(&it.recipient)))
-            .map(|other| other.id)
-            .take(MAX_POLLS_PER_QUESTION)
-            .collect()
+
+        let others = state.open.values().filter(|other| {
+            other.id != payment.id
+                && other.chain == payment.chain
+                && other.transfers.iter().any(|transfer| new.contains(&transfer.recipient))
+        });
+        others.map(|other| other.id).take(MAX_POLLS_PER_QUESTION).collect()
     }
 }
