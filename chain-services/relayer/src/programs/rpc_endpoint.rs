@@ -112,14 +112,17 @@ impl RpcServer {
         Box::pin(async move {
             let RpcServerSettings { listen, token, .. } = settings;
             http::check_settings(listen, &token).map_err(RpcServerError::Settings)?;
+
             let (chain_id, accounts) =
                 accounts(&client, &settings.wallets, &settings.journal_dirs).await?;
             let upstream =
                 Upstream::new(chain_id, &settings.upstreams).map_err(RpcServerError::Settings)?;
             upstream.check().await.map_err(|error| RpcServerError::Upstream(error.to_string()))?;
+
             let failed = |error| RpcServerError::Listen(listen, error);
             let listener = TcpListener::bind(listen).await.map_err(failed)?;
             let address = listener.local_addr().map_err(failed)?;
+
             let signer = Signer::new(client, settings.initiator, settings.key, settings.lifetime);
             let methods =
                 Methods { chain_id, accounts, upstream, signer, patience: settings.patience };
@@ -135,10 +138,9 @@ impl RpcServer {
 
     /// Returns the id, address and journal of each wallet.
     pub fn accounts(&self) -> impl Iterator<Item = (&str, &str, &Path)> {
-        self.methods
-            .accounts
-            .iter()
-            .map(|it| (it.wallet.id.as_str(), it.wallet.address.as_str(), it.calls.journal_path()))
+        self.methods.accounts.iter().map(|Account { wallet, calls, .. }| {
+            (wallet.id.as_str(), wallet.address.as_str(), calls.journal_path())
+        })
     }
 
     /// Answers calls until the future is dropped.
@@ -160,7 +162,8 @@ async fn accounts(
     ids: &[String],
     journal_dirs: &[PathBuf],
 ) -> Result<(u64, Vec<Account>), RpcServerError> {
-    let (mut chain_id, mut accounts) = (None, Vec::<Account>::new());
+    let mut chain_id = None;
+    let mut accounts = Vec::<Account>::new();
     for id in ids {
         let wallet = client.confirmed_wallet(id).await?;
         let refuse = |why: &str| RpcServerError::Settings(format!("wallet {id} {why}"));
@@ -174,9 +177,11 @@ async fn accounts(
         if accounts.iter().any(|other| other.address == address) {
             return Err(refuse("has the address of another wallet; name only one of them"));
         }
+
         let calls = CallJournal::open(journal_dirs, own, address).and_then(Calls::load);
         accounts.push(Account::new(wallet, address, calls.map_err(RpcServerError::Journal)?));
     }
+
     let chain_id =
         chain_id.ok_or_else(|| RpcServerError::Settings("no wallet given".to_owned()))?;
     Ok((chain_id, accounts))

@@ -15,9 +15,9 @@ use tokio::{
 
 use super::{
     calls::{CallHandle, Calls, REPEAT},
-    journal::Submission,
+    journal::{CallKey, Submission},
     protocol::{CallError, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
-    signing::{CallDigest, DERIVED_KEYS, Signer, call_digest, lock},
+    signing::{CallDigest, DERIVED_KEYS, Signer, call_digest},
     transaction::{SignedTransaction, TransactionCall},
     upstream::Upstream,
 };
@@ -30,8 +30,23 @@ const UPSTREAM_LAG: Duration = Duration::from_secs(60);
 /// The time without progress after which a nonce that would leave a gap is refused.
 const GAP_PATIENCE: Duration = Duration::from_secs(10);
 
-/// The latest broadcasts and their times, by nonce.
-type Recent = BTreeMap<u64, (Instant, SignedTransaction)>;
+/// The latest broadcasts, by nonce.
+type Recent = BTreeMap<u64, Broadcast>;
+
+struct Broadcast {
+    signed: SignedTransaction,
+    sent_at: Instant,
+}
+
+/// A call that has its turn: no other one chooses a nonce of the account until it ends.
+struct ActiveCall<'a> {
+    upstream: &'a Upstream,
+    signer: &'a Signer,
+    call: &'a TransactionCall,
+    handle: &'a CallHandle,
+    /// The account's lowest unused nonce.
+    next: u64,
+}
 
 /// A nonce that is held for a request that needs approvals. If another transaction took it, those
 /// approvals would be wasted.
@@ -53,6 +68,7 @@ enum SentTransaction {
     },
 }
 
+/// A wallet's address, with its calls and nonces.
 pub(super) struct Account {
     pub(super) wallet: Wallet,
     pub(super) address: Address,
@@ -78,7 +94,7 @@ impl Account {
 
     /// Returns the request that holds the account's next nonce.
     pub(super) fn reserving_request(&self) -> Option<RequestId> {
-        lock(&self.reservation).map(|reservation| reservation.request)
+        self.reservation.lock().map(|reservation| reservation.request)
     }
 
     /// Signs and broadcasts a transaction, or joins an equal call. Safe to cancel.
@@ -88,7 +104,7 @@ impl Account {
         signer: &Signer,
         call: &TransactionCall,
     ) -> Result<(B256, CallHandle), CallError> {
-        let key = (call.effect.digest(), call.nonce);
+        let key = CallKey { effect: call.effect.digest(), nonce: call.nonce };
         let handle = self.calls.join(key, signer.lifetime, self.turn(upstream, None)).await?;
         let _exclusive = handle.exclusive().await;
         if let Some(hash) = handle.hash() {
@@ -99,18 +115,17 @@ impl Account {
         }
 
         let (mut recent, next) = self.turn(upstream, call.nonce).await?;
-        let sent = match resume((upstream, signer), call, next, &handle).await? {
+        let active = ActiveCall { upstream, signer, call, handle: &handle, next };
+        let sent = match active.resume().await? {
             Some(sent) => sent,
-            None => SentTransaction::Accepted(
-                self.sign_and_broadcast((upstream, signer), call, next, &handle).await?,
-            ),
+            None => SentTransaction::Accepted(self.sign_and_broadcast(&active).await?),
         };
 
         let (hash, nonce) = match sent {
             SentTransaction::Mined { hash, nonce } => (hash, nonce),
             SentTransaction::Accepted(signed) => {
-                let (hash, nonce) = (signed.hash, signed.nonce);
-                recent.insert(nonce, (Instant::now(), signed));
+                let SignedTransaction { hash, nonce, .. } = signed;
+                recent.insert(nonce, Broadcast { signed, sent_at: Instant::now() });
                 (hash, nonce)
             }
         };
@@ -124,7 +139,7 @@ impl Account {
         );
 
         handle.accept(hash, nonce, nonce == next);
-        lock(&self.reservation).take_if(|it| it.nonce == nonce);
+        self.end_reservation(nonce);
         self.next_nonce.send_replace(next.max(nonce.saturating_add(1)));
         handle.claim(hash, call.nonce)
     }
@@ -136,18 +151,22 @@ impl Account {
         upstream: &Upstream,
         wanted: Option<u64>,
     ) -> Result<(MutexGuard<'_, Recent>, u64), CallError> {
-        let mut stalled_at = None;
+        let mut next_before_wait = None;
         loop {
             let mut recent = self.recent.lock().await;
             let next = self.find_next_nonce(upstream, &mut recent).await?;
             self.next_nonce.send_replace(next);
-            let Some(wanted) = wanted.filter(|wanted| *wanted > next) else {
+            let wanted = wanted.unwrap_or(next);
+            if wanted <= next {
                 return Ok((recent, next));
-            };
-            if stalled_at.replace(next) == Some(next) {
+            }
+
+            if next_before_wait == Some(next) {
                 let message = format!("nonce {wanted} would leave a gap; the next nonce is {next}");
                 return Err(CallError::new(TRANSACTION_REJECTED, message));
             }
+            next_before_wait = Some(next);
+
             let mut changes = self.next_nonce.subscribe();
             drop(recent);
             let reached = async { changes.wait_for(|next| *next >= wanted).await.is_ok() };
@@ -162,9 +181,11 @@ impl Account {
         upstream: &Upstream,
         recent: &mut Recent,
     ) -> Result<u64, RpcError> {
-        recent.retain(|_, (sent, _)| sent.elapsed() < UPSTREAM_LAG);
+        recent.retain(|_, broadcast| broadcast.sent_at.elapsed() < UPSTREAM_LAG);
         let mut next = upstream.transaction_count(self.address, "pending").await?;
-        while let Some((_, signed)) = recent.get(&next) {
+
+        // A lagging node may not count a recent transaction, so it gets that one again.
+        while let Some(Broadcast { signed, .. }) = recent.get(&next) {
             match upstream.broadcast(signed).await {
                 Ok(()) => next = next.saturating_add(1),
                 Err(RpcError::Rejected { .. }) => break,
@@ -174,14 +195,19 @@ impl Account {
         Ok(next)
     }
 
+    /// Frees a nonce that is held for a request.
+    fn end_reservation(&self, nonce: u64) {
+        self.reservation.lock().take_if(|reservation| reservation.nonce == nonce);
+    }
+
+    /// Has a new transaction signed, and broadcasts it. Each step is first written to the journal.
     async fn sign_and_broadcast(
         &self,
-        (upstream, signer): (&Upstream, &Signer),
-        call: &TransactionCall,
-        next: u64,
-        handle: &CallHandle,
+        active: &ActiveCall<'_>,
     ) -> Result<SignedTransaction, CallError> {
-        let (nonce, effect) = (call.nonce.unwrap_or(next), call.effect.digest());
+        let ActiveCall { upstream, signer, call, handle, next } = *active;
+        let nonce = call.nonce.unwrap_or(next);
+        let effect = call.effect.digest();
         if nonce < next && nonce < upstream.transaction_count(self.address, "latest").await? {
             let message = format!("nonce too low: {nonce} is used, and the next nonce is {next}");
             return Err(CallError::new(TRANSACTION_REJECTED, message));
@@ -195,7 +221,7 @@ impl Account {
         let digest = send_digest(&self.wallet, effect, nonce, replacement);
         let reserve = |request| {
             let created = Instant::now();
-            *lock(&self.reservation) = Some(Reservation { nonce, effect, request, created });
+            *self.reservation.lock() = Some(Reservation { nonce, effect, request, created });
         };
 
         let new = Submission { nonce, digest, signed: None, successor: None };
@@ -212,16 +238,14 @@ impl Account {
         loop {
             let outcome = signer.sign(&self.wallet, digest, &raw, &rejected, reserve).await;
             if signer.open_request(&digest).is_none() {
-                lock(&self.reservation).take_if(|it| it.nonce == nonce);
+                self.end_reservation(nonce);
             }
 
             let released = outcome?;
             let id = released.status().id;
-            let signed = SignedTransaction::decode(released.signed_tx())
-                .filter(|it| (it.nonce, &it.effect) == (nonce, &call.effect))
-                .ok_or_else(|| {
-                    CallError::internal("it signed another transaction").of_request(id)
-                })?;
+            let Some(signed) = call.decode_signed(released.signed_tx(), nonce) else {
+                return Err(CallError::internal("it signed another transaction").of_request(id));
+            };
 
             submission.signed = Some(signed.clone());
             handle.store(Some(submission.clone())).await?;
@@ -249,15 +273,14 @@ impl Account {
         call: &TransactionCall,
         nonce: u64,
     ) -> Result<(), CallError> {
-        let reservation = *lock(&self.reservation);
-        let Some(Reservation { request, .. }) = reservation.filter(|it| {
-            it.nonce == nonce
-                && it.effect != call.effect.digest()
-                && it.created.elapsed() < signer.lifetime
-        }) else {
+        let Some(reservation) = *self.reservation.lock() else { return Ok(()) };
+        let is_own = reservation.effect == call.effect.digest();
+        let is_expired = reservation.created.elapsed() >= signer.lifetime;
+        if reservation.nonce != nonce || is_own || is_expired {
             return Ok(());
-        };
+        }
 
+        let request = reservation.request;
         let state = match signer.client.status(request).await {
             Err(Error::Fix(Fix::Unknown { .. })) => None,
             status => Some(status?.state),
@@ -268,7 +291,7 @@ impl Account {
             }
             Some(state) if !state.has_ended() => "approve, reject or cancel it first",
             _ => {
-                *lock(&self.reservation) = None;
+                *self.reservation.lock() = None;
                 return Ok(());
             }
         };
@@ -283,76 +306,78 @@ fn send_digest(wallet: &Wallet, effect: B256, nonce: u64, replacement: &[u8]) ->
     call_digest(wallet, "send", &[effect.as_slice(), &nonce.to_be_bytes(), replacement])
 }
 
-/// Returns the transaction that an equal call has caused. Returns `None` only if there was no such
-/// call, or if it had the nonce that this one will use.
-async fn resume(
-    (upstream, signer): (&Upstream, &Signer),
-    call: &TransactionCall,
-    next: u64,
-    handle: &CallHandle,
-) -> Result<Option<SentTransaction>, CallError> {
-    let wanted = call.nonce.unwrap_or(next);
-    let Some(earlier) = handle.submission().or_else(|| handle.take_over(wanted)) else {
-        return Ok(None);
-    };
+impl ActiveCall<'_> {
+    /// Returns the transaction that an equal call has caused. Returns `None` only if there was no such
+    /// call, or if it had the nonce that this one will use.
+    async fn resume(&self) -> Result<Option<SentTransaction>, CallError> {
+        let Self { upstream, call, handle, next, .. } = *self;
+        let wanted = call.nonce.unwrap_or(next);
+        let Some(earlier) = handle.submission().or_else(|| handle.take_over(wanted)) else {
+            return Ok(None);
+        };
 
-    if let Some(signed) = &earlier.signed {
-        // The equal call may have ended before its write was on disk.
-        handle.store(Some(earlier.clone())).await?;
-        match upstream.broadcast(signed).await {
-            Ok(()) => return Ok(Some(SentTransaction::Accepted(signed.clone()))),
-            // A node also rejects a mined transaction that it has not indexed.
-            Err(RpcError::Rejected { .. }) => {}
-            Err(error) => return Err(broadcast_error(signed, error)),
+        if let Some(signed) = &earlier.signed {
+            // The equal call may have ended before its write was on disk.
+            handle.store(Some(earlier.clone())).await?;
+            match upstream.broadcast(signed).await {
+                Ok(()) => return Ok(Some(SentTransaction::Accepted(signed.clone()))),
+                // A node also rejects a mined transaction that it has not indexed.
+                Err(RpcError::Rejected { .. }) => {}
+                Err(error) => return Err(broadcast_error(signed, error)),
+            }
         }
+
+        let nonce = earlier.nonce;
+        let cause = if nonce < next {
+            if let Some(signed) = self.sent_by_others(&earlier).await? {
+                return Ok(Some(SentTransaction::Accepted(signed)));
+            }
+            // Only the chain shows that the call is unpaid: a coordinator can report a denial and keep
+            // the signature.
+            match upstream.nonce_use(call, &earlier).await {
+                Ok(Some(NonceUse::SameCall(hash))) => {
+                    return Ok(Some(SentTransaction::Mined { hash, nonce }));
+                }
+                Ok(Some(NonceUse::OtherCall(hash))) => {
+                    let message = format!(
+                        "an equal call had nonce {nonce}, which transaction {hash} has used for something else; wait until that transaction is final before you send this payment again"
+                    );
+                    return Err(handle.reject(message).await);
+                }
+                Ok(None) => {
+                    "the upstream node shows no mined transaction with that nonce".to_owned()
+                }
+                Err(error) => {
+                    format!("looking it up failed, and may need an archive node ({error})")
+                }
+            }
+        } else {
+            format!("this call would use nonce {wanted}")
+        };
+
+        if nonce == wanted {
+            return Ok(None);
+        }
+        let message =
+            format!("an equal call may have been sent with nonce {nonce}, and {cause}; {REPEAT}");
+        Err(CallError::new(RESOURCE_UNAVAILABLE, message))
     }
 
-    let nonce = earlier.nonce;
-    let cause = if nonce < next {
-        if let Some(signed) = sent_by_others((upstream, signer), call, &earlier).await? {
-            return Ok(Some(SentTransaction::Accepted(signed)));
+    /// Returns the transaction of an equal call's open request if somebody else has broadcast it. The
+    /// coordinator and its clients can do that.
+    async fn sent_by_others(
+        &self,
+        earlier: &Submission,
+    ) -> Result<Option<SignedTransaction>, RpcError> {
+        if let Some(id) = self.signer.open_request(&earlier.digest)
+            && let Ok(released) = self.signer.client.fetch(id).await
+            && let Some(signed) = self.call.decode_signed(released.signed_tx(), earlier.nonce)
+            && self.upstream.has(&signed).await?
+        {
+            return Ok(Some(signed));
         }
-        // Only the chain shows that the call is unpaid: a coordinator can report a denial and keep
-        // the signature.
-        match upstream.nonce_use(call, &earlier).await {
-            Ok(Some(NonceUse::SameCall(hash))) => {
-                return Ok(Some(SentTransaction::Mined { hash, nonce }));
-            }
-            Ok(Some(NonceUse::OtherCall(hash))) => {
-                let message = format!(
-                    "an equal call had nonce {nonce}, which transaction {hash} has used for something else; wait until that transaction is final before you send this payment again"
-                );
-                return Err(handle.reject(message).await);
-            }
-            Ok(None) => "the upstream node shows no mined transaction with that nonce".to_owned(),
-            Err(error) => format!("looking it up failed, and may need an archive node ({error})"),
-        }
-    } else {
-        format!("this call would use nonce {wanted}")
-    };
-
-    if nonce == wanted {
-        return Ok(None);
+        Ok(None)
     }
-    let message =
-        format!("an equal call may have been sent with nonce {nonce}, and {cause}; {REPEAT}");
-    Err(CallError::new(RESOURCE_UNAVAILABLE, message))
-}
-
-/// Returns the transaction of an equal call's open request if somebody else has broadcast it. The
-/// coordinator and its clients can do that.
-async fn sent_by_others(
-    (upstream, signer): (&Upstream, &Signer),
-    call: &TransactionCall,
-    earlier: &Submission,
-) -> Result<Option<SignedTransaction>, RpcError> {
-    let Some(id) = signer.open_request(&earlier.digest) else { return Ok(None) };
-    let released = signer.client.fetch(id).await.ok();
-    let signed = released.and_then(|released| SignedTransaction::decode(released.signed_tx()));
-    Ok(match signed.filter(|it| (it.nonce, &it.effect) == (earlier.nonce, &call.effect)) {
-        Some(signed) if upstream.has(&signed).await? => Some(signed),
-        _ => None,
-    })
 }
 
 /// Passes on a node's rejection unchanged, because tools interpret its text.

@@ -1,5 +1,9 @@
 //! Joins equal calls until a caller has the transaction's hash.
 //!
+//! Calls are *equal* if they have the same recipient, value and data, and *identical* if they also
+//! give the same nonce, or none. A call is *abandoned* once all its callers have left, and *lost* if
+//! it may have been sent by then.
+//!
 //! Invariant: identical calls share one record, and so one transaction, if each arrives before the
 //! hash is written to any of them. That also holds when they repeat a lost call with another nonce.
 //! Without a nonce, a repetition looks like a second payment, so only the last such caller succeeds.
@@ -23,9 +27,8 @@ use tokio::{
 };
 
 use super::{
-    journal::{CallJournal, CallKey, Submission},
+    journal::{CallJournal, CallKey, StoredCall, Submission},
     protocol::{ALREADY_SENT, CallError, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
-    signing::lock,
 };
 
 const LOG_TARGET: &str = "quorate_relayer::rpc_endpoint::calls";
@@ -102,6 +105,22 @@ impl CallRecord {
         self.responses > 0 || self.rejection.is_some()
     }
 
+    /// Returns whether another call may take its place, because it has no caller and cannot pay.
+    fn is_replaceable(&self) -> bool {
+        self.is_abandoned() && self.is_unsent()
+    }
+
+    fn is_expired(&self, request_lifetime: Duration) -> bool {
+        // An unsent call's request can still be signed until it expires.
+        let extra = if self.is_unsent() { request_lifetime } else { Duration::ZERO };
+        self.is_abandoned() && self.last_used.elapsed() > RETENTION.saturating_add(extra)
+    }
+
+    /// Returns its row in the journal, which only a call with a nonce has.
+    fn to_stored(&self) -> Option<StoredCall> {
+        Some(StoredCall { key: self.key, submission: self.submission.clone()? })
+    }
+
     fn are_aliases_valid(&self) -> bool {
         !self.is_abandoned() || self.is_answered()
     }
@@ -112,46 +131,46 @@ impl CallRecord {
     }
 
     fn is_unsent(&self) -> bool {
-        self.hash.is_none() && self.submission.as_ref().is_none_or(|it| it.signed.is_none())
+        self.hash.is_none()
+            && self.submission.as_ref().is_none_or(|submission| submission.signed.is_none())
     }
 
     /// Returns whether a call with this effect may have been sent, and all its callers have left.
     fn is_lost(&self, effect: B256) -> bool {
-        self.key.0 == effect && self.is_abandoned() && !self.is_unsent()
+        self.key.effect == effect && self.is_abandoned() && !self.is_unsent()
     }
 
     /// Refuses a caller that names a used nonce other than this call's. It may be replacing another,
     /// equal payment, and must not take this call's answer.
     fn check_nonce(&self, given: Option<u64>, next: u64) -> Result<(), CallError> {
-        match self.submission.as_ref().map(|it| it.nonce).zip(given) {
-            Some((nonce, given)) if given != nonce && given < next.max(nonce) => {
-                let message = format!(
-                    "an equal call with nonce {nonce} has no answer yet; repeat that call first"
-                );
-                Err(CallError::new(RESOURCE_UNAVAILABLE, message))
-            }
-            _ => Ok(()),
+        if let Some(Submission { nonce, .. }) = self.submission
+            && let Some(given) = given
+            && given != nonce
+            && given < next.max(nonce)
+        {
+            let message = format!(
+                "an equal call with nonce {nonce} has no answer yet; repeat that call first"
+            );
+            return Err(CallError::new(RESOURCE_UNAVAILABLE, message));
         }
+        Ok(())
     }
 }
 
 impl CallTable {
     /// Returns the calls whose hash or rejection no caller has.
     fn unanswered(&self) -> impl Iterator<Item = (&i64, &CallRecord)> {
-        self.records.iter().filter(|(_, it)| !it.is_answered())
+        self.records.iter().filter(|(_, record)| !record.is_answered())
     }
 
     fn find_lost(&self, effect: B256) -> Option<(&i64, &CallRecord)> {
-        self.unanswered().find(|(_, it)| it.is_lost(effect))
+        self.unanswered().find(|(_, record)| record.is_lost(effect))
     }
 
     /// Removes the abandoned calls that have no nonce or have expired.
     fn prune(&mut self, lifetime: Duration) {
         self.records.retain(|id, record| {
-            // An unsent call's request can still be signed until it expires.
-            let extra = if record.is_unsent() { lifetime } else { Duration::ZERO };
-            if record.is_abandoned() && record.last_used.elapsed() > RETENTION.saturating_add(extra)
-            {
+            if record.is_expired(lifetime) {
                 self.changed.insert(*id);
                 return false;
             }
@@ -164,12 +183,16 @@ impl CallTable {
     /// denied calls cannot stop the account.
     fn add(&mut self, key: CallKey) -> Option<i64> {
         if self.records.len() >= MAX_CALLS {
-            let unsent = self.records.iter().filter(|(_, it)| it.is_abandoned() && it.is_unsent());
-            let id = *unsent.min_by_key(|(_, it)| it.last_used)?.0;
+            let replaceable = self.records.iter().filter(|(_, record)| record.is_replaceable());
+            let (&id, _) = replaceable.min_by_key(|(_, record)| record.last_used)?;
             self.records.remove(&id);
             self.changed.insert(id);
         }
-        let id = self.records.last_key_value().map_or(Some(0), |(id, _)| id.checked_add(1))?;
+
+        let id = match self.records.last_key_value() {
+            Some((last_id, _)) => last_id.checked_add(1)?,
+            None => 0,
+        };
         self.records.insert(id, CallRecord::new(key, None));
         Some(id)
     }
@@ -177,8 +200,10 @@ impl CallTable {
 
 impl Calls {
     pub(super) fn load(journal: CallJournal) -> Result<Arc<Self>, String> {
-        let stored = journal.load()?.into_iter();
-        let records = stored.map(|(id, (key, it))| (id, CallRecord::new(key, Some(it)))).collect();
+        let mut records = BTreeMap::new();
+        for (id, StoredCall { key, submission }) in journal.load()? {
+            records.insert(id, CallRecord::new(key, Some(submission)));
+        }
         let table = Mutex::new(CallTable { records, changed: BTreeSet::new() });
         Ok(Arc::new(Self { table, path: journal.path().to_owned(), journal: Mutex::new(journal) }))
     }
@@ -199,32 +224,38 @@ impl Calls {
         turn: impl Future<Output = Result<(Guard, u64), CallError>>,
     ) -> Result<CallHandle, CallError> {
         let unanswered_on_arrival: BTreeMap<i64, Arc<()>> = {
-            let mut table = lock(&self.table);
+            let mut table = self.table.lock();
             table.prune(lifetime);
-            let identical = table.unanswered().find(|(_, it)| it.matches(key)).map(|(id, _)| *id);
-            let lost = table.find_lost(key.0).map(|(id, _)| *id);
-            if identical.is_some() || lost.is_none() || key.1.is_none() {
-                return self.attach(&mut table, identical.or(lost), key);
+
+            let identical = table.unanswered().find(|(_, record)| record.matches(key));
+            if let Some(id) = identical.map(|(id, _)| *id) {
+                return self.attach(&mut table, Some(id), key);
             }
-            let equal = table.unanswered().filter(|(_, it)| it.key.0 == key.0);
-            equal.map(|(id, it)| (*id, Arc::clone(&it.arrivals))).collect()
+            // The account is needed only to compare a given nonce with a lost call's.
+            let lost = table.find_lost(key.effect).map(|(id, _)| *id);
+            if lost.is_none() || key.nonce.is_none() {
+                return self.attach(&mut table, lost, key);
+            }
+
+            let equal = table.unanswered().filter(|(_, record)| record.key.effect == key.effect);
+            equal.map(|(id, record)| (*id, Arc::clone(&record.arrivals))).collect()
         };
 
         let (_guard, next_nonce) = turn.await?;
-        let mut table = lock(&self.table);
-        let identical = table.records.iter().find(|(id, it)| {
-            it.matches(key) && (!it.is_answered() || unanswered_on_arrival.contains_key(*id))
+        let mut table = self.table.lock();
+        let identical = table.records.iter().find(|(id, record)| {
+            record.matches(key)
+                && (!record.is_answered() || unanswered_on_arrival.contains_key(*id))
         });
-        let id = match (identical, table.find_lost(key.0)) {
-            (Some((id, _)), _) => Some(*id),
+        let id = if let Some((id, _)) = identical {
+            Some(*id)
+        } else if let Some((id, lost)) = table.find_lost(key.effect) {
             // A tool that chooses nonces itself repeats a lost call with the next one.
-            (None, Some((id, lost))) => {
-                lost.check_nonce(key.1, next_nonce)?;
-                Some(*id)
-            }
-            (None, None) => None,
+            lost.check_nonce(key.nonce, next_nonce)?;
+            Some(*id)
+        } else {
+            None
         };
-
         self.attach(&mut table, id, key)
     }
 
@@ -235,13 +266,13 @@ impl Calls {
         id: Option<i64>,
         key: CallKey,
     ) -> Result<CallHandle, CallError> {
-        let id = id.or_else(|| table.add(key));
-        let record = id.and_then(|id| table.records.get_mut(&id));
-        let (id, record) = id.zip(record).ok_or_else(|| {
+        let table_is_full = || {
             let message =
                 format!("{MAX_CALLS} transactions are in progress; repeat the same call later");
             CallError::new(RESOURCE_UNAVAILABLE, message)
-        })?;
+        };
+        let id = id.or_else(|| table.add(key)).ok_or_else(table_is_full)?;
+        let record = table.records.get_mut(&id).ok_or_else(table_is_full)?;
 
         if !record.are_aliases_valid() {
             record.aliases.clear();
@@ -250,11 +281,10 @@ impl Calls {
             record.aliases.insert(key);
         }
 
-        let callers = Arc::clone(&record.callers);
         Ok(CallHandle {
             calls: Arc::clone(self),
             id,
-            callers,
+            callers: Arc::clone(&record.callers),
             claimant: Some(Arc::clone(&record.claimants)),
             has_claim: false,
             is_responding: false,
@@ -263,19 +293,19 @@ impl Calls {
 
     /// Writes the changed calls to the journal. After an error, the next write includes them.
     fn flush(&self) -> Result<(), String> {
-        let journal = lock(&self.journal);
+        let journal = self.journal.lock();
         let changes = {
-            let mut table = lock(&self.table);
+            let mut table = self.table.lock();
             let ids = std::mem::take(&mut table.changed);
-            let row = |it: &CallRecord| Some((it.key, it.submission.clone()?));
-            Vec::from_iter(ids.into_iter().map(|id| (id, table.records.get(&id).and_then(row))))
+            let stored = |id| table.records.get(&id).and_then(CallRecord::to_stored);
+            Vec::from_iter(ids.into_iter().map(|id| (id, stored(id))))
         };
         if changes.is_empty() {
             return Ok(());
         }
         journal.write(&changes).inspect_err(|error| {
             tracing::error!(target: LOG_TARGET, error, "journal write failed");
-            lock(&self.table).changed.extend(changes.iter().map(|(id, _)| id));
+            self.table.lock().changed.extend(changes.iter().map(|(id, _)| id));
         })
     }
 }
@@ -285,14 +315,17 @@ pub(super) struct CallHandle {
     calls: Arc<Calls>,
     id: i64,
     callers: Arc<AsyncMutex<()>>,
+    /// Its reference to the record's `claimants`, until it claims the hash.
     claimant: Option<Arc<()>>,
+    /// Whether it has set the record's `is_claimed`, which dropping it then clears.
     has_claim: bool,
+    /// Whether it counts in the record's `responses`, which dropping it then lowers.
     is_responding: bool,
 }
 
 impl CallHandle {
     fn with_record<T: Default>(&self, access: impl FnOnce(&mut CallRecord) -> T) -> T {
-        lock(&self.calls.table).records.get_mut(&self.id).map(access).unwrap_or_default()
+        self.calls.table.lock().records.get_mut(&self.id).map(access).unwrap_or_default()
     }
 
     /// Waits until no other caller works on the call.
@@ -316,15 +349,19 @@ impl CallHandle {
     /// Takes over the submission of an abandoned, unsent call with the same effect and a nonce up to
     /// `nonce`. Joining could not do that, because equal calls with rising nonces arrive in any order.
     pub(super) fn take_over(&self, nonce: u64) -> Option<Submission> {
-        let mut table = lock(&self.calls.table);
+        let mut table = self.calls.table.lock();
         let CallTable { records, changed } = &mut *table;
-        let (effect, _) = records.get(&self.id)?.key;
-        let equal = records.iter_mut().filter(|(_, it)| it.key.0 == effect);
-        let mut unsent = equal.filter(|(_, it)| it.is_abandoned() && it.is_unsent());
-        let (id, key, submission) = unsent.find_map(|(id, it)| {
-            Some((*id, it.key, it.submission.take_if(|it| it.nonce <= nonce)?))
+        let effect = records.get(&self.id)?.key.effect;
+
+        let (id, abandoned) = records.iter_mut().find(|(_, record)| {
+            record.key.effect == effect
+                && record.is_replaceable()
+                && record.submission.as_ref().is_some_and(|submission| submission.nonce <= nonce)
         })?;
-        changed.extend([id, self.id]);
+        let key = abandoned.key;
+        let submission = abandoned.submission.take()?;
+        changed.extend([*id, self.id]);
+
         let record = records.get_mut(&self.id)?;
         record.aliases.insert(key);
         Some(record.submission.insert(submission).clone())
@@ -332,7 +369,7 @@ impl CallHandle {
 
     fn set(&self, submission: Option<Submission>) {
         self.with_record(|record| record.submission = submission);
-        lock(&self.calls.table).changed.insert(self.id);
+        self.calls.table.lock().changed.insert(self.id);
     }
 
     /// Replaces the call's submission, and waits until that is on disk.
@@ -354,12 +391,14 @@ impl CallHandle {
     /// Notes that the chain has accepted the call's transaction with this nonce. If the nonce was
     /// free until then, the unsent calls that had it give it up.
     pub(super) fn accept(&self, hash: B256, nonce: u64, was_free: bool) {
-        let mut table = lock(&self.calls.table);
+        let mut table = self.calls.table.lock();
         let CallTable { records, changed } = &mut *table;
         for (id, record) in records {
             if *id == self.id {
                 record.hash = Some(hash);
-            } else if let Some(other) = record.submission.as_mut().filter(|it| it.nonce == nonce) {
+            } else if let Some(other) = &mut record.submission
+                && other.nonce == nonce
+            {
                 other.successor = Some(hash);
                 if was_free && record.is_unsent() {
                     record.submission = None;
@@ -382,12 +421,18 @@ impl CallHandle {
     ) -> Result<(B256, Self), CallError> {
         drop(self.claimant.take());
         self.has_claim = self.with_record(|record| {
-            let may_claim = nonce.is_some() || Arc::strong_count(&record.claimants) == 1;
-            may_claim && record.responses == 0 && !std::mem::replace(&mut record.is_claimed, true)
+            let is_last_claimant = Arc::strong_count(&record.claimants) == 1;
+            let is_taken = record.is_claimed || record.responses > 0;
+            if is_taken || (nonce.is_none() && !is_last_claimant) {
+                return false;
+            }
+            record.is_claimed = true;
+            true
         });
         if self.has_claim || nonce.is_some() {
             return Ok((hash, self));
         }
+
         let message = format!(
             "an equal call at the same time has already sent this payment as {hash}; repeating the call would pay again. Equal payments need different nonces, or must be sent one after another"
         );
@@ -406,7 +451,8 @@ impl CallHandle {
     /// could be lost at shutdown.
     pub(super) fn confirm(mut handles: Vec<Self>) {
         for handle in &mut handles {
-            (handle.has_claim, handle.is_responding) = (false, false);
+            handle.has_claim = false;
+            handle.is_responding = false;
             handle.set(None);
         }
         for handle in &handles {
@@ -419,8 +465,12 @@ impl Drop for CallHandle {
     fn drop(&mut self) {
         self.with_record(|record| {
             record.last_used = Instant::now();
-            record.is_claimed &= !self.has_claim;
-            record.responses = record.responses.saturating_sub(self.is_responding.into());
+            if self.has_claim {
+                record.is_claimed = false;
+            }
+            if self.is_responding {
+                record.responses = record.responses.saturating_sub(1);
+            }
         });
     }
 }

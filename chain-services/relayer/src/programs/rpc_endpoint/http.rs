@@ -47,6 +47,7 @@ impl Service {
                 return refusal(StatusCode::BAD_REQUEST, CallError::new(INVALID_REQUEST, message));
             }
         };
+
         match protocol::respond(&body, |call| self.methods.call(call)).await {
             Some(body) => response_of(StatusCode::OK, body),
             None => {
@@ -74,8 +75,10 @@ pub(super) fn admit<B>(
     }
 
     let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
-    let bearer = header.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-    let given = bearer.map_or_else(|| request.uri().path().trim_matches('/'), |(_, token)| token);
+    let given = match header {
+        Some((scheme, bearer_token)) if scheme.eq_ignore_ascii_case("bearer") => bearer_token,
+        _ => request.uri().path().trim_matches('/'),
+    };
     if !bool::from(given.as_bytes().ct_eq(token.as_bytes())) {
         let message = "missing or wrong token; send it as the URL's path or as a bearer token";
         return Err((StatusCode::UNAUTHORIZED, message));
@@ -91,8 +94,8 @@ fn is_loopback(host: &HeaderValue) -> bool {
     Authority::try_from(host.as_bytes()).is_ok_and(|authority| {
         let name = authority.host();
         let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
-        let is_local =
-            name.eq_ignore_ascii_case("localhost") || address.is_ok_and(|it| it.is_loopback());
+        let is_local = name.eq_ignore_ascii_case("localhost")
+            || address.is_ok_and(|address| address.is_loopback());
         is_local && !authority.as_str().contains('@')
     })
 }

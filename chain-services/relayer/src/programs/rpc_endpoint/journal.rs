@@ -20,8 +20,14 @@ const SCHEMA: &str = "
         digest BLOB NOT NULL, signed_tx BLOB, successor BLOB, is_refused INTEGER NOT NULL
     ) STRICT;";
 
-/// The digest of a call's effect, and its nonce if the caller gave one.
-pub(super) type CallKey = (B256, Option<u64>);
+/// What a caller has asked for. Calls with one effect are *equal*, and with one key *identical*.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct CallKey {
+    /// The digest of the recipient, the value and the data.
+    pub(super) effect: B256,
+    /// The nonce, if the caller gave one.
+    pub(super) nonce: Option<u64>,
+}
 
 /// A call that has been given a nonce, and may have been signed with it.
 #[derive(Clone, Debug)]
@@ -35,7 +41,10 @@ pub(super) struct Submission {
 }
 
 /// The contents of a row.
-pub(super) type StoredCall = (CallKey, Submission);
+pub(super) struct StoredCall {
+    pub(super) key: CallKey,
+    pub(super) submission: Submission,
+}
 
 /// The journal of one account. Its errors are messages for the operator.
 pub(super) struct CallJournal {
@@ -49,8 +58,11 @@ impl CallJournal {
     pub(super) fn open(dirs: &[PathBuf], chain_id: u64, address: Address) -> Result<Self, String> {
         let name = format!("rpc-{chain_id}-{address:#x}.db");
         let owner = format!("the JSON-RPC endpoint of {address} on chain {chain_id}");
+
+        // The sort is stable, and puts the directories that have the file first.
         let mut dirs = Vec::from_iter(dirs);
         dirs.sort_by_key(|dir| dir.join(&name).symlink_metadata().is_err());
+
         let mut causes = Vec::new();
         for dir in dirs {
             let path = dir.join(&name);
@@ -63,6 +75,7 @@ impl CallJournal {
                 Err(error) => return Err(describe(&path, error)),
             }
         }
+
         let causes = causes.join("; ");
         Err(format!(
             "cannot create the journal ({causes}); set --journal-dir to a writable directory"
@@ -87,15 +100,15 @@ impl CallJournal {
         let written = self.database.transact_blocking(|tx| {
             for (id, call) in changes {
                 tx.prepare_cached("DELETE FROM calls WHERE id = ?1")?.execute([id])?;
-                let Some(((effect, given_nonce), submission)) = call else { continue };
+                let Some(StoredCall { key, submission }) = call else { continue };
                 let insert = "INSERT INTO calls VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, 0)";
                 tx.prepare_cached(insert)?.execute(params![
                     id,
-                    effect.0,
-                    given_nonce.map(u64::to_be_bytes),
+                    key.effect.0,
+                    key.nonce.map(u64::to_be_bytes),
                     submission.nonce.to_be_bytes(),
                     submission.digest,
-                    submission.signed.as_ref().map(|it| it.bytes.to_vec()),
+                    submission.signed.as_ref().map(|signed| signed.bytes.to_vec()),
                     submission.successor.map(|hash| hash.0),
                 ])?;
             }
@@ -118,14 +131,17 @@ fn read(row: &Row<'_>) -> Result<(i64, StoredCall), JournalError> {
     let decode = |bytes: Vec<u8>| {
         SignedTransaction::decode(&bytes).ok_or_else(|| storage("a transaction is damaged"))
     };
-    let given_nonce = row.get::<_, Option<_>>("given_nonce")?.map(u64::from_be_bytes);
+    let key = CallKey {
+        effect: B256::new(row.get("effect")?),
+        nonce: row.get::<_, Option<_>>("given_nonce")?.map(u64::from_be_bytes),
+    };
     let submission = Submission {
         nonce: u64::from_be_bytes(row.get("nonce")?),
         digest: row.get("digest")?,
         signed: row.get::<_, Option<_>>("signed_tx")?.map(decode).transpose()?,
         successor: row.get::<_, Option<_>>("successor")?.map(B256::new),
     };
-    Ok((row.get("id")?, ((B256::new(row.get("effect")?), given_nonce), submission)))
+    Ok((row.get("id")?, StoredCall { key, submission }))
 }
 
 /// A relayer may start with a new journal, and the messages of [`JournalError`] say so. Here that

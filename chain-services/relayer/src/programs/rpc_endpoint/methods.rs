@@ -1,4 +1,4 @@
-//! The methods of the endpoint.
+//! Runs a JSON-RPC method: has the cluster sign, answers itself, or asks the upstream node.
 
 use std::time::Duration;
 
@@ -58,9 +58,9 @@ pub(super) struct Methods {
 impl Methods {
     pub(super) async fn call(&self, call: Call) -> Result<Answer, CallError> {
         match call.method.as_str() {
-            "eth_accounts" | "eth_requestAccounts" => {
-                Answer::of(&Vec::from_iter(self.accounts.iter().map(|it| &it.wallet.address)))
-            }
+            "eth_accounts" | "eth_requestAccounts" => Answer::of(&Vec::from_iter(
+                self.accounts.iter().map(|account| &account.wallet.address),
+            )),
             "eth_chainId" => Answer::of(&format!("{:#x}", self.chain_id)),
             "health_status" | "web3_clientVersion" => Answer::of(&CLIENT_VERSION),
             "eth_sendTransaction" => self.send_transaction(&call).await,
@@ -119,6 +119,7 @@ impl Methods {
         let signing = self.signer.sign(&account.wallet, digest, raw, &[], |_| ());
         let outcome = timeout(self.patience, signing).await;
         let released = outcome.map_err(|_| timed_out(self.signer.open_request(&digest)))??;
+
         let intent = SignedIntent::decode(&released.status().signed_intent);
         if !intent.is_ok_and(|signed| signed.intent().raw_tx == raw) {
             let error =

@@ -138,62 +138,100 @@ pub(super) async fn respond<F>(body: &[u8], run: impl Fn(Call) -> F) -> Option<R
 where
     F: Future<Output = Result<Answer, CallError>>,
 {
-    let (calls, is_batch) = match split(body) {
-        Ok(split) => split,
+    let ParsedBody { calls, is_batch } = match parse_body(body) {
+        Ok(parsed) => parsed,
         Err(error) => return Some(error_without_id(error)),
     };
-    let pending = calls.into_iter().filter_map(|call| match call {
-        Ok(call) => call.id.clone().map(|id| (id, Ok(run(call)))),
-        Err(error) => Some((Value::Null, Err(error))),
-    });
-    let pending: Vec<_> = pending.collect();
-    let outcomes = join_all(pending.into_iter().map(|(id, running)| async move {
-        match running {
-            Ok(running) => (id, running.await),
-            Err(error) => (id, Err(error)),
+
+    let mut running = Vec::new();
+    for call in calls {
+        running.push(respond_to(call, &run));
+    }
+
+    let mut texts = Vec::new();
+    let mut handles = Vec::new();
+    for response in join_all(running).await.into_iter().flatten() {
+        texts.push(response.json);
+        if let Some(handle) = response.call {
+            handles.push(handle);
         }
-    }));
-    let (responses, calls): (Vec<_>, Vec<_>) = outcomes.await.into_iter().map(encode).unzip();
-    let joined = responses.join(",");
+    }
+    if texts.is_empty() {
+        return None;
+    }
+
+    let joined = texts.join(",");
     let json = if is_batch { format!("[{joined}]") } else { joined };
-    (!responses.is_empty()).then(|| ResponseBody::new(json, calls.into_iter().flatten().collect()))
+    Some(ResponseBody::new(json, handles))
 }
 
-/// Returns the calls in a body, and whether they are a batch.
-fn split(body: &[u8]) -> Result<(Vec<Result<Call, CallError>>, bool), CallError> {
+/// Runs one call, unless it is invalid or a notification.
+async fn respond_to<F>(call: Result<Call, CallError>, run: impl Fn(Call) -> F) -> Option<Response>
+where
+    F: Future<Output = Result<Answer, CallError>>,
+{
+    match call {
+        Ok(call) => {
+            let id = call.id.clone()?;
+            Some(Response::new(&id, run(call).await))
+        }
+        Err(error) => Some(Response::new(&Value::Null, Err(error))),
+    }
+}
+
+/// The calls of a request body, each of which may be invalid.
+struct ParsedBody {
+    calls: Vec<Result<Call, CallError>>,
+    is_batch: bool,
+}
+
+fn parse_body(body: &[u8]) -> Result<ParsedBody, CallError> {
     let whole: &RawValue = serde_json::from_slice(body)
         .map_err(|error| CallError::new(PARSE_ERROR, format_args!("invalid JSON: {error}")))?;
     let Ok(batch) = serde_json::from_str::<Vec<&RawValue>>(whole.get()) else {
-        return Ok((vec![parse(whole)], false));
+        return Ok(ParsedBody { calls: vec![parse_call(whole)], is_batch: false });
     };
     if !(1..=MAX_BATCH).contains(&batch.len()) {
         let message = format!("a batch must have 1 to {MAX_BATCH} calls");
         return Err(CallError::new(INVALID_REQUEST, message));
     }
-    Ok((batch.into_iter().map(parse).collect(), true))
+    Ok(ParsedBody { calls: batch.into_iter().map(parse_call).collect(), is_batch: true })
 }
 
-fn parse(json: &RawValue) -> Result<Call, CallError> {
-    let call = serde_json::from_str::<Call>(json.get()).ok();
-    let is_valid = |call: &Call| {
-        let is_id =
-            call.id.as_ref().is_none_or(|id| id.is_string() || id.is_number() || id.is_null());
-        json.get().starts_with('{') && call.jsonrpc == "2.0" && is_id
-    };
-    call.filter(is_valid).ok_or_else(|| {
-        CallError::new(INVALID_REQUEST, "not a JSON-RPC 2.0 call; it needs jsonrpc, id and method")
-    })
+fn parse_call(json: &RawValue) -> Result<Call, CallError> {
+    // `serde` would also read the fields from an array.
+    if json.get().starts_with('{')
+        && let Ok(call) = serde_json::from_str::<Call>(json.get())
+        && call.jsonrpc == "2.0"
+        && call.id.as_ref().is_none_or(|id| id.is_string() || id.is_number() || id.is_null())
+    {
+        return Ok(call);
+    }
+    Err(CallError::new(INVALID_REQUEST, "not a JSON-RPC 2.0 call; it needs jsonrpc, id and method"))
 }
 
-fn encode((id, outcome): (Value, Result<Answer, CallError>)) -> (String, Option<CallHandle>) {
-    match outcome {
-        Ok(Answer { result, call }) => {
-            (format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{}}}"#, result.get()), call)
+/// The response to one call.
+struct Response {
+    json: String,
+    /// The call whose hash it holds.
+    call: Option<CallHandle>,
+}
+
+impl Response {
+    fn new(id: &Value, outcome: Result<Answer, CallError>) -> Self {
+        match outcome {
+            Ok(Answer { result, call }) => Self {
+                json: format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{}}}"#, result.get()),
+                call,
+            },
+            Err(error) => Self {
+                json: json!({"jsonrpc": "2.0", "id": id, "error": error}).to_string(),
+                call: None,
+            },
         }
-        Err(error) => (json!({"jsonrpc": "2.0", "id": id, "error": error}).to_string(), None),
     }
 }
 
 pub(super) fn error_without_id(error: CallError) -> ResponseBody {
-    ResponseBody::new(encode((Value::Null, Err(error))).0, Vec::new())
+    ResponseBody::new(Response::new(&Value::Null, Err(error)).json, Vec::new())
 }

@@ -1,6 +1,6 @@
 //! Submits requests under derived idempotency keys, so that a repeated call joins the first.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_client::{
@@ -36,11 +36,6 @@ pub(super) fn call_digest(wallet: &Wallet, purpose: &str, fields: &[&[u8]]) -> C
     hash(Tag::RAW_TRANSACTION, &[&head[..], fields].concat())
 }
 
-/// Locks a mutex whose value is valid after any panic.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
-}
-
 /// The error of a call that has waited in vain, for `request` if that is known.
 pub(super) fn timed_out(request: Option<RequestId>) -> CallError {
     let error = |message| CallError::new(RESOURCE_UNAVAILABLE, message);
@@ -50,6 +45,7 @@ pub(super) fn timed_out(request: Option<RequestId>) -> CallError {
     }
 }
 
+/// The initiator of the endpoint's requests.
 pub(super) struct Signer {
     pub(super) client: Client,
     initiator: String,
@@ -71,7 +67,7 @@ impl Signer {
     }
 
     pub(super) fn open_request(&self, digest: &CallDigest) -> Option<RequestId> {
-        lock(&self.open).get(digest).copied()
+        self.open.lock().get(digest).copied()
     }
 
     /// Waits for the signature of the call's request, which is submitted with `raw` unless one
@@ -93,7 +89,7 @@ impl Signer {
         let mut on_pending = Some(on_pending);
         let on_status = |status: &Status| {
             let is_pending = status.state == State::Announced && !status.reasons.is_empty();
-            if let Some(on_pending) = on_pending.take_if(|_| is_pending) {
+            if is_pending && let Some(on_pending) = on_pending.take() {
                 tracing::info!(
                     target: LOG_TARGET,
                     request = %id,
@@ -106,7 +102,7 @@ impl Signer {
 
         let outcome = self.client.wait_with(id, self.lifetime, on_status).await;
         if !matches!(outcome, Err(Error::Ask(_) | Error::Retry(_))) {
-            lock(&self.open).remove(&digest);
+            self.open.lock().remove(&digest);
         }
 
         // The coordinator names the holder of an idempotency key, so it may be another wallet's.
@@ -116,13 +112,15 @@ impl Signer {
     }
 
     fn remember(&self, digest: CallDigest, id: RequestId) {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         if open.len() >= MAX_OPEN {
             open.pop_first();
         }
         open.insert(digest, id);
     }
 
+    /// Submits a request under the first derived key that is free, or finds a usable one under an
+    /// earlier key.
     async fn submit(
         &self,
         wallet: &Wallet,
@@ -145,9 +143,10 @@ impl Signer {
                 Err(error) => return Err(error),
             }
         }
-        self.submit_as(wallet, raw, key(wall_ms().unwrap_or_default().to_string()))
-            .await?
-            .map_err(Into::into)
+
+        // All derived keys are used up, so the time makes a new one.
+        let now_ms = wall_ms().unwrap_or_default();
+        Ok(self.submit_as(wallet, raw, key(now_ms.to_string())).await??)
     }
 
     async fn submit_as(

@@ -26,6 +26,12 @@ impl Effect {
     }
 }
 
+/// The fees of an EIP-1559 transaction, per unit of gas.
+struct DynamicFee {
+    max: u128,
+    priority: u128,
+}
+
 /// The checked parameter of `eth_sendTransaction` or `eth_signTransaction`.
 #[derive(Debug)]
 pub(super) struct TransactionCall {
@@ -52,16 +58,16 @@ impl TransactionCall {
         {
             return Err(unsupported("blobs, authorisations and transaction types above 2 are"));
         }
-        if let Some(other) = request.chain_id.filter(|other| *other != chain_id) {
+        if let Some(other) = request.chain_id
+            && other != chain_id
+        {
             let message = format!("chainId is {other}, but this endpoint serves chain {chain_id}");
             return Err(CallError::invalid_params(message));
         }
 
         let has_dynamic_fee =
             request.max_fee_per_gas.or(request.max_priority_fee_per_gas).is_some();
-        let is_fixed =
-            request.gas_price.is_some() || matches!(request.transaction_type, Some(0 | 1));
-        if is_fixed && (has_dynamic_fee || request.transaction_type == Some(2)) {
+        if has_fixed_price(&request) && (has_dynamic_fee || request.transaction_type == Some(2)) {
             let message = "gasPrice and types 0 and 1 exclude the fee fields and type of EIP-1559";
             return Err(CallError::invalid_params(message));
         }
@@ -78,29 +84,23 @@ impl TransactionCall {
         upstream: &Upstream,
         nonce: u64,
     ) -> Result<Vec<u8>, CallError> {
-        let (request, chain_id) = (&self.request, self.chain_id);
+        let request = &self.request;
+        let chain_id = self.chain_id;
         let Effect { to, value, data: input } = self.effect.clone();
         let gas_limit = match request.gas {
             Some(gas) => gas,
-            None => {
-                let mut call = json!({"from": self.from, "to": to, "value": value, "data": input});
-                if let (Some(call), Some(list)) = (call.as_object_mut(), &request.access_list) {
-                    call.insert("accessList".to_owned(), json!(list));
-                }
-                upstream.read::<U64>("eth_estimateGas", json!([call])).await?.to()
-            }
+            None => self.estimate_gas(upstream).await?,
         };
 
-        let (to, access_list) = (TxKind::Call(to), request.access_list.clone().unwrap_or_default());
-        if let Some((max_fee_per_gas, max_priority_fee_per_gas)) =
-            self.dynamic_fee(upstream).await?
-        {
+        let to = TxKind::Call(to);
+        let access_list = request.access_list.clone().unwrap_or_default();
+        if let Some(fee) = self.dynamic_fee(upstream).await? {
             let transaction = TxEip1559 {
                 chain_id,
                 nonce,
                 gas_limit,
-                max_fee_per_gas,
-                max_priority_fee_per_gas,
+                max_fee_per_gas: fee.max,
+                max_priority_fee_per_gas: fee.priority,
                 to,
                 value,
                 access_list,
@@ -122,25 +122,56 @@ impl TransactionCall {
         })
     }
 
-    /// Returns the maximum fee and the priority fee, or `None` for a fixed gas price.
-    async fn dynamic_fee(&self, upstream: &Upstream) -> Result<Option<(u128, u128)>, CallError> {
+    async fn estimate_gas(&self, upstream: &Upstream) -> Result<u64, CallError> {
+        let Effect { to, value, data } = &self.effect;
+        let mut call = json!({"from": self.from, "to": to, "value": value, "data": data});
+        if let Some(list) = &self.request.access_list
+            && let Some(fields) = call.as_object_mut()
+        {
+            fields.insert("accessList".to_owned(), json!(list));
+        }
+        Ok(upstream.read::<U64>("eth_estimateGas", json!([call])).await?.to())
+    }
+
+    /// Completes the given fees. Returns `None` if the transaction has a fixed gas price.
+    async fn dynamic_fee(&self, upstream: &Upstream) -> Result<Option<DynamicFee>, CallError> {
         let request = &self.request;
-        if request.gas_price.is_some() || matches!(request.transaction_type, Some(0 | 1)) {
+        if has_fixed_price(request) {
             return Ok(None);
         }
-        let (max, tip) = (request.max_fee_per_gas, request.max_priority_fee_per_gas);
-        let base_fee = if max.is_none() { upstream.base_fee().await? } else { None };
-        if base_fee.or(max).or(tip).is_none() && request.transaction_type.is_none() {
+
+        let given_max = request.max_fee_per_gas;
+        let given_priority = request.max_priority_fee_per_gas;
+        let base_fee = if given_max.is_none() { upstream.base_fee().await? } else { None };
+        let is_requested =
+            given_max.is_some() || given_priority.is_some() || request.transaction_type.is_some();
+        // A chain without EIP-1559 has no base fee.
+        if !is_requested && base_fee.is_none() {
             return Ok(None);
         }
-        let tip = match tip {
-            Some(tip) => tip,
-            None => upstream.price("eth_maxPriorityFeePerGas").await?.min(max.unwrap_or(u128::MAX)),
+
+        let priority = match given_priority {
+            Some(priority) => priority,
+            None => upstream
+                .price("eth_maxPriorityFeePerGas")
+                .await?
+                .min(given_max.unwrap_or(u128::MAX)),
         };
         // Twice the base fee outlasts five full blocks.
-        let suggested = base_fee.unwrap_or_default().saturating_mul(2).saturating_add(tip);
-        Ok(Some((max.unwrap_or(suggested), tip)))
+        let suggested_max = base_fee.unwrap_or_default().saturating_mul(2).saturating_add(priority);
+        Ok(Some(DynamicFee { max: given_max.unwrap_or(suggested_max), priority }))
     }
+
+    /// Decodes a signed transaction, if it has this call's effect and this nonce.
+    pub(super) fn decode_signed(&self, bytes: &[u8], nonce: u64) -> Option<SignedTransaction> {
+        let signed = SignedTransaction::decode(bytes)?;
+        if signed.nonce == nonce && signed.effect == self.effect { Some(signed) } else { None }
+    }
+}
+
+/// Returns whether a request asks for a transaction from before EIP-1559.
+const fn has_fixed_price(request: &TransactionRequest) -> bool {
+    request.gas_price.is_some() || matches!(request.transaction_type, Some(0 | 1))
 }
 
 /// A signed transaction with its decoded fields.

@@ -48,7 +48,8 @@ impl Upstream {
         method: &str,
         params: Value,
     ) -> Result<T, RpcError> {
-        let (_permit, params) = (self.reads.acquire().await, &params);
+        let _permit = self.reads.acquire().await;
+        let params = &params;
         self.endpoints.first(|node| async move { node.call(method, params.clone()).await }).await
     }
 
@@ -86,7 +87,11 @@ impl Upstream {
         });
         match sent.await {
             Err(rejection @ RpcError::Rejected { .. }) => {
-                self.has(signed).await?.then_some(()).ok_or(rejection)
+                if self.has(signed).await? {
+                    Ok(())
+                } else {
+                    Err(rejection)
+                }
             }
             other => other.map(drop),
         }
@@ -99,8 +104,9 @@ impl Upstream {
         submission: &Submission,
     ) -> Result<Option<NonceUse>, RpcError> {
         let Effect { to, value, data } = call.effect.clone();
-        let (endpoints, nonce) = (self.endpoints.clone(), (call.from, submission.nonce));
-        nonce_use::find(endpoints, nonce, (to, value, data), submission.successor).await
+        let nonce = (call.from, submission.nonce);
+        nonce_use::find(self.endpoints.clone(), nonce, (to, value, data), submission.successor)
+            .await
     }
 
     /// Returns whether a transaction is pending or in a block.

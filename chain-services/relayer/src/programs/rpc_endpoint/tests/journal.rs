@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use crate::programs::rpc_endpoint::{
     body::ResponseBody,
     calls::{CallHandle, Calls, MAX_CALLS},
-    journal::{CallJournal, CallKey, Submission},
+    journal::{CallJournal, CallKey, StoredCall, Submission},
     protocol::CallError,
 };
 
@@ -43,7 +43,11 @@ async fn with_lost_call(dir: &Path) -> Arc<Calls> {
 }
 
 fn join(calls: &Arc<Calls>, nonce: Option<u64>) -> CallHandle {
-    try_join(calls, (EFFECT, nonce), 0).unwrap()
+    try_join(calls, key(nonce), 0).unwrap()
+}
+
+const fn key(nonce: Option<u64>) -> CallKey {
+    CallKey { effect: EFFECT, nonce }
 }
 
 const fn submission(nonce: u64) -> Submission {
@@ -104,8 +108,10 @@ async fn a_call_that_is_repeated_with_a_later_nonce_finds_its_first() {
 fn a_full_journal_drops_its_oldest_abandoned_unsent_call() {
     let dir = tempfile::tempdir().unwrap();
     let journal = CallJournal::open(&[dir.path().to_owned()], 1, Address::ZERO).unwrap();
-    let key = |id: i64| (B256::from(U256::from(id)), None);
-    let rows = (0..).take(MAX_CALLS).map(|id| (id, Some((key(id), submission(0)))));
+    let key = |id: i64| CallKey { effect: B256::from(U256::from(id)), nonce: None };
+    let rows = (0..)
+        .take(MAX_CALLS)
+        .map(|id| (id, Some(StoredCall { key: key(id), submission: submission(0) })));
     journal.write(&Vec::from_iter(rows)).unwrap();
     let calls = Calls::load(journal).unwrap();
     let stored = |id| try_join(&calls, key(id), 0).unwrap();
@@ -137,7 +143,7 @@ async fn a_fee_bump_does_not_take_the_answer_of_another_equal_call() {
     lost.store(Some(submission(1))).await.unwrap();
     lost.accept(HASH, 1, true);
     drop(lost);
-    let is_joined = |nonce| try_join(&calls, (EFFECT, nonce), 3).is_some();
+    let is_joined = |nonce| try_join(&calls, key(nonce), 3).is_some();
     assert_eq!(
         [Some(0), Some(1), Some(2), Some(3), None].map(is_joined),
         [false, true, false, true, true]
@@ -161,7 +167,7 @@ async fn a_waiting_repetition_shares_an_answer_that_is_written_meanwhile() {
     let dir = tempfile::tempdir().unwrap();
     let (calls, free) = (with_lost_call(dir.path()).await, Notify::new());
     let turn = free.notified().map(|()| Ok(((), 6)));
-    let mut second = pin!(calls.join((EFFECT, Some(6)), Duration::ZERO, turn));
+    let mut second = pin!(calls.join(key(Some(6)), Duration::ZERO, turn));
     assert!(second.as_mut().now_or_never().is_none());
     let mut first = join(&calls, Some(6));
     first.start_response();
@@ -176,7 +182,7 @@ async fn an_exact_repetition_does_not_wait_for_the_account() {
     let dir = tempfile::tempdir().unwrap();
     let calls = with_lost_call(dir.path()).await;
     let turn = pending::<Result<((), u64), CallError>>();
-    let joined = calls.join((EFFECT, Some(5)), Duration::ZERO, turn).now_or_never();
+    let joined = calls.join(key(Some(5)), Duration::ZERO, turn).now_or_never();
     assert_eq!(joined.unwrap().unwrap().hash(), Some(HASH));
 }
 
@@ -194,7 +200,7 @@ async fn overlapping_repetitions_share_a_rejection() {
     let dir = tempfile::tempdir().unwrap();
     let (calls, free) = (with_lost_call(dir.path()).await, Notify::new());
     let turn = free.notified().map(|()| Ok(((), 6)));
-    let mut waiting = pin!(calls.join((EFFECT, Some(6)), Duration::ZERO, turn));
+    let mut waiting = pin!(calls.join(key(Some(6)), Duration::ZERO, turn));
     assert!(waiting.as_mut().now_or_never().is_none());
     let (first, second) = (join(&calls, Some(6)), join(&calls, Some(6)));
     let error = first.reject("nonce 5 is used".to_owned()).await;
