@@ -2,7 +2,7 @@
 //!
 //! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
 //! *conflict key*, such as a nonce, so that the chain confirms at most one. The observer's signed
-//! statement is an *observation*. The nodes need those before they sign the transfer's next round.
+//! statement is an *observation*. Enough of them prove to the nodes that the round has ended.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
