@@ -10,6 +10,8 @@ use quorate_policy::document::{Document, change_bound::max_change_index_of};
 
 use crate::chains::driver::Digest;
 
+const LOG_TARGET: &str = "quorate_relayer::programs::watcher::change_bounds";
+
 /// The highest bounds in the policy versions that have been read.
 #[derive(Default)]
 pub(super) struct ChangeBounds {
@@ -37,6 +39,7 @@ impl ChangeBounds {
             match fetch(client, version).await? {
                 Some(earlier) => self.add(&earlier),
                 None => tracing::warn!(
+                    target: LOG_TARGET,
                     version,
                     "cannot read an earlier policy version; if it had a higher max_change_index, set that value again"
                 ),
