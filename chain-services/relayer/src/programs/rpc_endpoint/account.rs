@@ -200,7 +200,7 @@ impl Account {
         self.reservation.lock().take_if(|reservation| reservation.nonce == nonce);
     }
 
-    /// Has a new transaction signed, and broadcasts it. Each step is first written to the journal.
+    /// Has a new transaction signed, writes it to the journal, and then broadcasts it.
     async fn sign_and_broadcast(
         &self,
         active: &ActiveCall<'_>,
@@ -307,8 +307,8 @@ fn send_digest(wallet: &Wallet, effect: B256, nonce: u64, replacement: &[u8]) ->
 }
 
 impl ActiveCall<'_> {
-    /// Returns the transaction that an equal call has caused. Returns `None` only if there was no such
-    /// call, or if it had the nonce that this one will use.
+    /// Returns the transaction that an equal call has caused. Returns `None` only if there was no
+    /// such call, or if it had the nonce that this one will use.
     async fn resume(&self) -> Result<Option<SentTransaction>, CallError> {
         let Self { upstream, call, handle, next, .. } = *self;
         let wanted = call.nonce.unwrap_or(next);
@@ -332,8 +332,8 @@ impl ActiveCall<'_> {
             if let Some(signed) = self.sent_by_others(&earlier).await? {
                 return Ok(Some(SentTransaction::Accepted(signed)));
             }
-            // Only the chain shows that the call is unpaid: a coordinator can report a denial and keep
-            // the signature.
+            // Only the chain shows that the call is unpaid: a coordinator can report a denial and
+            // keep the signature.
             match upstream.nonce_use(call, &earlier).await {
                 Ok(Some(NonceUse::SameCall(hash))) => {
                     return Ok(Some(SentTransaction::Mined { hash, nonce }));
@@ -363,8 +363,8 @@ impl ActiveCall<'_> {
         Err(CallError::new(RESOURCE_UNAVAILABLE, message))
     }
 
-    /// Returns the transaction of an equal call's open request if somebody else has broadcast it. The
-    /// coordinator and its clients can do that.
+    /// Returns the transaction of an equal call's open request if somebody else has broadcast it.
+    /// The coordinator and its clients can do that.
     async fn sent_by_others(
         &self,
         earlier: &Submission,

@@ -105,7 +105,7 @@ impl CallRecord {
         self.responses > 0 || self.rejection.is_some()
     }
 
-    /// Returns whether another call may take its place, because it has no caller and cannot pay.
+    /// Returns whether another call may take its place: it has no caller, and was not broadcast.
     fn is_replaceable(&self) -> bool {
         self.is_abandoned() && self.is_unsent()
     }

@@ -67,7 +67,7 @@ async fn fingerprint_of(client: &Client, intent: &Intent) -> Result<Option<Diges
     let Ok(chain) = Chain::parse(&intent.chain) else { return Ok(None) };
     let family = chain.family();
     let raw = transaction_of(&intent.raw_tx);
-    // A transfer is never signed itself; only its attempts are.
+    // The nodes sign no transaction for a transfer or a retry, only for an attempt.
     let is_unsigned =
         PayloadKind::of(&intent.raw_tx).is_some_and(|kind| kind != PayloadKind::Attempt);
     if is_unsigned || is_text(family, raw) {
