@@ -16,7 +16,7 @@ use quorate_coordinator::{
     state::{Event, State},
     store::{
         Case, Decision, Judgement, Move, NewApproval, NewRequest, PolicyRow, Reach, Release,
-        RequestId, Sqlite, Store as _,
+        RequestId, Store,
         lists::Query,
         search::{Indexed, KeyFinder, Search},
     },
@@ -50,7 +50,7 @@ fn main() {
     let runtime = Runtime::new().expect("a runtime");
     runtime.block_on(first(&path));
     multiply(&path, count);
-    let store = Sqlite::open(&path).expect("a store");
+    let store = Store::open_sqlite(&path).expect("a store");
     let bytes = path.metadata().expect("a file").len();
     println!("{count} requests, {bytes} bytes; elapsed time of a page, median");
     let middle = BEGIN.saturating_add(u64::from(count / 2).saturating_mul(SECOND.into()));
@@ -95,7 +95,7 @@ fn main() {
 }
 
 /// Indexes the whole store, as after an upgrade.
-async fn index(store: &Sqlite, path: &Path) {
+async fn index(store: &Store, path: &Path) {
     let key = Arc::new(RootKey { scheme: Scheme::Ed25519, public_key: WALLET.to_vec() });
     let keys: KeyFinder = Arc::new(move |_| Some(key.clone()));
     let start = Instant::now();
@@ -183,7 +183,7 @@ fn intent(number: u32) -> Vec<u8> {
 
 /// Returns a contestant that fetches one page per run.
 fn ask<'a>(
-    store: &'a Sqlite,
+    store: &'a Store,
     runtime: &'a Runtime,
     query: Query,
 ) -> Box<dyn FnMut() -> Duration + 'a> {
@@ -213,7 +213,7 @@ fn queries() -> [(&'static str, Query); 4] {
 
 /// Stores one payment with an approval and three first-seen acknowledgements, all of typical size.
 async fn first(path: &Path) {
-    let store = Sqlite::open(path).expect("a store");
+    let store = Store::open_sqlite(path).expect("a store");
     let policy = PolicyRow {
         version: 1,
         hash: vec![9; 32].into(),

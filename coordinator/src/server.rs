@@ -8,9 +8,7 @@
 use std::{future::Future, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
 use quorate_coordinator_engine::{clock, error::RunError};
-use quorate_coordinator_store::store::{
-    Postgres, Sqlite, StoreError, postgres::Address, transfers::TransferStore,
-};
+use quorate_coordinator_store::store::{Store, StoreError, postgres::Address};
 use quorate_core::roster::Roster;
 use quorate_io::bounded;
 use quorate_policy::cluster::ClusterFile;
@@ -108,8 +106,8 @@ async fn serve(
     let database = config.database().map_err(StoreError::Unavailable)?;
     let mut database = database.as_ref().map(Address::pinned);
     let store = match &database {
-        Some(address) => TransferStore::with_store(Postgres::open(address)?),
-        None => TransferStore::with_store(Sqlite::open(&config.store)?),
+        Some(address) => Store::open_postgres(address)?,
+        None => Store::open_sqlite(&config.store)?,
     };
     clock::begin(&config.store, cluster.threshold)?;
 
@@ -143,16 +141,14 @@ async fn serve(
     service.stop().await
 }
 
-async fn reopen_when_required(
-    database: Option<&Address>,
-) -> Result<(Address, Postgres), StoreError> {
+async fn reopen_when_required(database: Option<&Address>) -> Result<(Address, Store), StoreError> {
     let Some(address) = database else { return core::future::pending().await };
     address.restart_required().await;
     reopen(address).await
 }
 
 /// Opens a store on the present primary, however long that is unavailable.
-async fn reopen(previous: &Address) -> Result<(Address, Postgres), StoreError> {
+async fn reopen(previous: &Address) -> Result<(Address, Store), StoreError> {
     loop {
         let address = previous.pinned();
         match open_in_background(address.clone()).await {
@@ -167,10 +163,10 @@ async fn reopen(previous: &Address) -> Result<(Address, Postgres), StoreError> {
 }
 
 /// Opens a store on its own thread. On one of the runtime's, it would delay the process's exit.
-async fn open_in_background(address: Address) -> Result<Postgres, StoreError> {
+async fn open_in_background(address: Address) -> Result<Store, StoreError> {
     let (sender, opened) = oneshot::channel();
-    let thread =
-        std::thread::Builder::new().spawn(move || drop(sender.send(Postgres::open(&address))));
+    let thread = std::thread::Builder::new()
+        .spawn(move || drop(sender.send(Store::open_postgres(&address))));
     thread.map_err(|error| StoreError::Unavailable(error.to_string()))?;
     opened.await.map_err(|error| StoreError::Unavailable(error.to_string()))?
 }
@@ -179,10 +175,10 @@ async fn open_in_background(address: Address) -> Result<Postgres, StoreError> {
 async fn restart(
     setup: &Setup,
     mut address: Address,
-    mut store: Postgres,
+    mut store: Store,
 ) -> Result<(Address, Service), RunError> {
     loop {
-        match Service::start(setup, TransferStore::with_store(store)).await {
+        match Service::start(setup, store).await {
             Ok(service) => return Ok((address, service)),
             Err(
                 error @ (RunError::Store(StoreError::Unavailable(_))

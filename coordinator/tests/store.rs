@@ -29,7 +29,7 @@ use coordinator::state::Event;
 use coordinator::store::postgres::Address as Database;
 use coordinator::store::transfers::TransferStore;
 use coordinator::store::{
-    Case, Decision, Judge, Judgement, Move, NewRequest, Postgres, Release, RequestId, Sqlite, Store,
+    Case, Decision, Judge, Judgement, Move, NewRequest, Release, RequestId, Store, postgres,
 };
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
@@ -43,10 +43,11 @@ use self::transfers::closing;
 
 /// A store that can be closed and opened again.
 trait Backend {
-    fn open_with_transfers(&self) -> (Arc<dyn Store>, TransferStore);
+    fn open(&self) -> Arc<Store>;
 
-    fn open(&self) -> Arc<dyn Store> {
-        self.open_with_transfers().0
+    fn open_with_transfers(&self) -> (Arc<Store>, TransferStore) {
+        let store = self.open();
+        (Arc::clone(&store), TransferStore::new(store))
     }
 }
 
@@ -63,9 +64,9 @@ impl SqliteBackend {
 }
 
 impl Backend for SqliteBackend {
-    fn open_with_transfers(&self) -> (Arc<dyn Store>, TransferStore) {
+    fn open(&self) -> Arc<Store> {
         until_released(&self.path());
-        TransferStore::with_store(Sqlite::open(&self.path()).expect("opens"))
+        Arc::new(Store::open_sqlite(&self.path()).expect("opens"))
     }
 }
 
@@ -74,15 +75,15 @@ struct PostgresBackend(Option<Database>);
 
 impl PostgresBackend {
     fn new() -> Self {
-        let address = |url: String| Postgres::address(&url, None).expect("an address");
+        let address = |url: String| postgres::address(&url, None).expect("an address");
         Self(database().map(address))
     }
 }
 
 impl Backend for PostgresBackend {
-    fn open_with_transfers(&self) -> (Arc<dyn Store>, TransferStore) {
+    fn open(&self) -> Arc<Store> {
         let address = self.0.as_ref().expect("a server");
-        TransferStore::with_store(Postgres::open(address).expect("opens"))
+        Arc::new(Store::open_postgres(address).expect("opens"))
     }
 }
 

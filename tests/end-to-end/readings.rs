@@ -10,7 +10,7 @@ use std::fs;
 
 use cli::{fail::Exit, people, sample};
 use quorate_client::{Error, Prepared, Review, State, Stop};
-use quorate_coordinator::store::{Sqlite, Store as _};
+use quorate_coordinator::store::Store;
 use quorate_policy::{
     approval::{Approval, Decision},
     chain::Address,
@@ -263,7 +263,7 @@ async fn the_event_table_has_the_proof(world: &TestCluster, request: &Prepared, 
     let layout = world.cluster.layout();
     let config =
         quorate_coordinator::Config::load(&layout.coordinator_config()).expect("a configuration");
-    let store = Sqlite::open(&config.store).expect("the store");
+    let store = Store::open_sqlite(&config.store).expect("the store");
     let mut alerts = store.events(0, 1000).await.expect("the event table");
     alerts.retain(|event| event.kind == "reading-differs");
     assert_eq!(

@@ -115,7 +115,7 @@ async fn a_crash_duplicates_no_entry_and_a_store_rollback_is_logged(
 ) {
     let home = world.cluster.layout().coordinator();
     let (store, earlier) = (home.join("coordinator.db"), home.join("earlier.db"));
-    quorate_coordinator::store::Sqlite::copy(&store, &earlier).expect("a copy");
+    quorate_coordinator::store::Store::copy_sqlite(&store, &earlier).expect("a copy");
     let (later, ..) = pay(world, "second").await;
     world.cluster.crash_coordinator().expect("the process was running");
     world.cluster.start_coordinator().expect("it starts");

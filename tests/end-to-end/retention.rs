@@ -131,7 +131,7 @@ async fn archived_logs_take_bounded_space_and_an_old_payment_keeps_its_receipt()
     let root = world.cluster.layout().root().to_owned();
     let copy = root.join("coordinator/earlier.db");
     let store = root.join("coordinator/coordinator.db");
-    quorate_coordinator::store::Sqlite::copy(&store, &copy).expect("a copy");
+    quorate_coordinator::store::Store::copy_sqlite(&store, &copy).expect("a copy");
     let mut templates = SERVICES.map(|(service, _)| {
         let log = Reader::open(&log_folder(&world, service)).expect("a log");
         let records = log.request(old.as_bytes()).expect("entries");

@@ -83,11 +83,13 @@ impl Engine {
         config: Config,
         cluster: ClusterFile,
         links: Arc<Links>,
-        (store, transfers): (Arc<dyn Store>, TransferStore),
+        store: Store,
         tasks: Tasks,
         stopping: CancellationToken,
     ) -> BoxFuture<'static, Result<Arc<Self>, RunError>> {
         Box::pin(async move {
+            let store = Arc::new(store);
+            let transfers = TransferStore::new(Arc::clone(&store));
             let recorder = audit::open(&config, &cluster)?;
             let start = store.begin(clock::now_ms()).await?;
             let signing =

@@ -12,7 +12,7 @@ use quorate_coordinator_engine::{
     links::{LinkService, Links},
     tasks::Tasks,
 };
-use quorate_coordinator_store::store::{Store, transfers::TransferStore};
+use quorate_coordinator_store::store::Store;
 use quorate_coordinator_web::http;
 use quorate_service::{metrics::Exporter, systemd};
 use quorate_tls::{
@@ -45,10 +45,7 @@ pub(super) struct Service {
 }
 
 impl Service {
-    pub(super) async fn start(
-        setup: &Setup,
-        store: (Arc<dyn Store>, TransferStore),
-    ) -> Result<Self, RunError> {
+    pub(super) async fn start(setup: &Setup, store: Store) -> Result<Self, RunError> {
         let Setup { config, cluster, roster, grpc_port, http_port } = setup;
         let tasks = Tasks::default();
         let stopping = CancellationToken::new();

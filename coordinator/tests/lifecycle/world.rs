@@ -142,7 +142,7 @@ impl World {
 
     /// Backs up the store of the running coordinator.
     pub(crate) fn copy_store(&self) {
-        coordinator::store::Sqlite::copy(&self.path("coordinator.db"), &self.path("copy.db"))
+        coordinator::store::Store::copy_sqlite(&self.path("coordinator.db"), &self.path("copy.db"))
             .expect("copies");
     }
 

@@ -9,7 +9,7 @@ use std::{
 
 use coordinator::{
     Config,
-    store::{KeyRow, KeyStage, KeyStep, Postgres, Sqlite, Store},
+    store::{KeyRow, KeyStage, KeyStep, Store, postgres},
 };
 use quorate_cluster_testkit::certificates::{CertificateFolder, coordinator_target};
 use quorate_cluster_testkit::cluster::{
@@ -195,9 +195,9 @@ impl Cluster {
     }
 
     /// Opens the store of a stopped coordinator.
-    pub(crate) fn store(&self) -> Sqlite {
+    pub(crate) fn store(&self) -> Store {
         until_released(&self.store_file());
-        Sqlite::open(&self.store_file()).expect("opens")
+        Store::open_sqlite(&self.store_file()).expect("opens")
     }
 
     fn store_file(&self) -> PathBuf {
@@ -205,11 +205,11 @@ impl Cluster {
     }
 
     /// Reads the store of a running coordinator.
-    pub(crate) fn copy_of_store(&self) -> Sqlite {
+    pub(crate) fn copy_of_store(&self) -> Store {
         let name = format!("copy-{}.db", getrandom::u64().expect("random"));
         let copy = self.folder.path().join(name);
-        Sqlite::copy(&self.store_file(), &copy).expect("copies");
-        Sqlite::open(&copy).expect("opens")
+        Store::copy_sqlite(&self.store_file(), &copy).expect("copies");
+        Store::open_sqlite(&copy).expect("opens")
     }
 
     /// The files of evidence that a coordinator has written, by name.
@@ -242,8 +242,8 @@ impl Cluster {
     /// Copies the store's keys into a database that coordinators share.
     pub(crate) fn share_keys(&self, database: &str) {
         let rows = Runtime::new().expect("runtime").block_on(self.store().keys());
-        let address = Postgres::address(database, None).expect("an address");
-        let shared = Postgres::open(&address).expect("opens");
+        let address = postgres::address(database, None).expect("an address");
+        let shared = Store::open_postgres(&address).expect("opens");
         Runtime::new().expect("runtime").block_on(async {
             for row in rows.expect("reads") {
                 let id = row.request_id;

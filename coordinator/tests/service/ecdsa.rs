@@ -11,7 +11,6 @@ use std::{
     time::Duration,
 };
 
-use coordinator::store::Store as _;
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{
     ecdsa::{Opened, Payload, PoolEntry, Responded, SigningRequest},

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use coordinator::store::Store as _;
 use quorate_core::{evidence, verify};
 use quorate_policy::solana;
 use quorate_proto::v1::{self, Failure, FailureCode, RequestState};

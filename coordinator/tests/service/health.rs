@@ -1,6 +1,6 @@
 //! The gRPC health service, and what makes a store count as unwritable.
 
-use coordinator::store::{Sqlite, Store as _};
+use coordinator::store::Store;
 use quorate_testkit::wait::Deadline;
 use quorate_tls::identity::Role;
 use rusqlite::Connection;
@@ -57,7 +57,7 @@ async fn grpc_health_needs_a_quorum_on_the_policy_and_a_writable_store() {
 async fn a_refused_write_counts_although_its_transaction_commits() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let path = folder.path().join("coordinator.db");
-    let store = Sqlite::open(&path).expect("opens");
+    let store = Store::open_sqlite(&path).expect("opens");
     store.probe().await.expect("written");
     assert!(store.is_writable());
 

@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use std::{sync::Arc, time::Duration};
 
-use coordinator::store::{KeyRow, KeyStage, Store as _};
+use coordinator::store::{KeyRow, KeyStage};
 use quorate_core::{
     id::Purpose,
     testing::{Committee, Simulator},

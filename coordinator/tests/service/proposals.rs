@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use coordinator::store::{
-    Store as _,
-    proposals::{PER_AUTHOR, Proposal, Step},
-};
+use coordinator::store::proposals::{PER_AUTHOR, Proposal, Step};
 use prost::bytes::Bytes;
 use quorate_cluster_testkit::people::{common, person_key};
 use quorate_policy::{

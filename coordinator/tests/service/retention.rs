@@ -2,7 +2,7 @@
 
 use coordinator::{
     state::Event,
-    store::{Case, Decision, Judgement, Move, NewRequest, Reach, RequestId, Store as _},
+    store::{Case, Decision, Judgement, Move, NewRequest, Reach, RequestId},
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
 use quorate_testkit::wait::eventually;
@@ -76,6 +76,6 @@ async fn a_coordinator_that_was_stopped_leaves_one_file_to_copy() {
     eventually("archiving", || !log.exists()).await;
     let copy = cluster.folder().join("copy.db");
     std::fs::copy(cluster.folder().join("coordinator.db"), &copy).expect("copies");
-    let copy = coordinator::store::Sqlite::open(&copy).expect("opens");
+    let copy = coordinator::store::Store::open_sqlite(&copy).expect("opens");
     assert_eq!(copy.live().await.expect("read").len(), 1);
 }

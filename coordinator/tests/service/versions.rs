@@ -1,7 +1,6 @@
 //! Nodes of other builds: the highest common version is used, and no node is blamed for a version
 //! that this build does not know.
 
-use coordinator::store::Store as _;
 use quorate_cluster_testkit::people::{common, signed_policy};
 use quorate_proto::{
     v1::{

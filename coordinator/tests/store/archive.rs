@@ -15,14 +15,14 @@ use super::{Backend, approve, id, judgement, new, reason, release, wait, within}
 
 const DAY: u64 = 86_400_000;
 
-async fn pay(store: &Arc<dyn Store>, number: u32, amount: u64, now_ms: u64) {
+async fn pay(store: &Arc<Store>, number: u32, amount: u64, now_ms: u64) {
     let stored = store.submit(new(number), approve(amount), Reach::Sign, now_ms);
     assert_eq!(stored.await.expect("stored").record.state, State::Signing);
     let released = store.advance(id(number), release(now_ms + 1));
     released.await.expect("stored");
 }
 
-async fn ended(store: &Arc<dyn Store>, before_ms: u64) -> Vec<Record> {
+async fn ended(store: &Arc<Store>, before_ms: u64) -> Vec<Record> {
     store.ended(before_ms, 100, 1 << 20).await.expect("read")
 }
 

@@ -56,7 +56,7 @@ fn approve_as(plan: Plan, conflicts: Vec<[u8; 32]>) -> Judge {
 }
 
 /// Returns the last day's reservations as request `own` sees them.
-async fn seen(store: &Arc<dyn Store>, own: RequestId, version: Option<[u8; 32]>) -> Booked {
+async fn seen(store: &Arc<Store>, own: RequestId, version: Option<[u8; 32]>) -> Booked {
     let found = Arc::new(Mutex::new(None));
     let sink = Arc::clone(&found);
     let look: Judge = Arc::new(move |case: &Case<'_>| {
@@ -74,7 +74,7 @@ fn at_nodes(booked: &Booked) -> Vec<u64> {
     [EVERYBODY, 1, 2, 3].map(sum).to_vec()
 }
 
-async fn sum(store: &Arc<dyn Store>, own: RequestId) -> (Option<u64>, u64, Option<[u8; 32]>) {
+async fn sum(store: &Arc<Store>, own: RequestId) -> (Option<u64>, u64, Option<[u8; 32]>) {
     let found = Arc::new(Mutex::new(None));
     let sink = Arc::clone(&found);
     let look: Judge = Arc::new(move |case: &Case<'_>| {
@@ -89,7 +89,7 @@ async fn sum(store: &Arc<dyn Store>, own: RequestId) -> (Option<u64>, u64, Optio
     seen.expect("the judge was asked")
 }
 
-async fn submit(store: &Arc<dyn Store>, number: u32, judge: Judge, reach: Reach) {
+async fn submit(store: &Arc<Store>, number: u32, judge: Judge, reach: Reach) {
     let decided = store.submit(new(number), judge, reach, NOW).await;
     let decided = decided.expect("stored");
     assert!(matches!(decided.record.state, State::Reserved | State::Signing));
@@ -344,7 +344,7 @@ proptest! {
 
 /// Runs a judge on the store and returns what it has read.
 async fn read<T: Send + 'static>(
-    store: &Arc<dyn Store>,
+    store: &Arc<Store>,
     look: impl Fn(&Case<'_>) -> T + Send + Sync + 'static,
 ) -> T {
     let (sender, receiver) = std::sync::mpsc::channel();
@@ -357,7 +357,7 @@ async fn read<T: Send + 'static>(
 }
 
 /// Opens an empty store of each kind that is available.
-fn stores(lite: &SqliteBackend) -> Vec<Arc<dyn Store>> {
+fn stores(lite: &SqliteBackend) -> Vec<Arc<Store>> {
     let shared = PostgresBackend::new();
     let mut stores = vec![lite.open()];
     stores.extend(shared.0.is_some().then(|| shared.open()));

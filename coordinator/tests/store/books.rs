@@ -104,7 +104,7 @@ fn period(wallet: &str, from_ms: u64, to_ms: u64) -> StatementQuery {
 }
 
 struct Books {
-    events: Arc<dyn Store>,
+    events: Arc<Store>,
     store: TransferStore,
     choice: BookChoice,
 }

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use coordinator::state::{Event, State};
 use coordinator::store::{
-    EvidenceRow, FailedSet, KeyRow, KeyStage, KeyStep, Move, OrderRow, PolicyRow, Reach, Sqlite,
-    Store as _, StoreError,
+    EvidenceRow, FailedSet, KeyRow, KeyStage, KeyStep, Move, OrderRow, PolicyRow, Reach, Store,
+    StoreError,
 };
 use quorate_testkit::files::until_released;
 
@@ -114,11 +114,11 @@ pub(super) async fn starts_are_counted(backend: &impl Backend) {
 async fn a_second_process_is_kept_out() {
     let backend = SqliteBackend::new();
     let first = backend.open();
-    let refused = Sqlite::open(&backend.path()).expect_err("locked");
+    let refused = Store::open_sqlite(&backend.path()).expect_err("locked");
     assert!(refused.to_string().contains("in use by another process"), "{refused}");
     drop(first);
     until_released(&backend.path());
-    assert!(Sqlite::open(&backend.path()).is_ok());
+    assert!(Store::open_sqlite(&backend.path()).is_ok());
 }
 
 #[tokio::test]
@@ -157,7 +157,7 @@ async fn a96_acknowledged_steps_survive_a_crash_at_every_step() {
     let crashed = |number: u32| {
         let path = backend.0.path().join(format!("crash-{number}.db"));
         snapshot(&backend.path(), &path);
-        Sqlite::open(&path).expect("opens")
+        Store::open_sqlite(&path).expect("opens")
     };
     store.submit(new(0), judge(), Reach::Reserve, 100_000).await.expect("stored");
     let steps =

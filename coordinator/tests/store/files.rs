@@ -4,7 +4,7 @@ use std::{path::Path, process::Command};
 
 use coordinator::{
     state::State,
-    store::{KeyStage, NewRequest, Reach, RequestId, Sqlite, Store, StoreError, lists::Query},
+    store::{KeyStage, NewRequest, Reach, RequestId, Store, StoreError, lists::Query},
 };
 use quorate_testkit::files::until_released;
 
@@ -17,7 +17,7 @@ fn pages(path: &Path) -> u32 {
     count.expect("a count")
 }
 
-async fn pay(store: &dyn Store, numbers: std::ops::Range<u32>) {
+async fn pay(store: &Store, numbers: std::ops::Range<u32>) {
     for number in numbers {
         let request = NewRequest { signed_intent: vec![1; 10_000].into(), ..new(number) };
         let stored = store.submit(request, approve(1), Reach::Sign, number.into());
@@ -31,13 +31,13 @@ async fn pay(store: &dyn Store, numbers: std::ops::Range<u32>) {
 async fn the_space_of_archived_requests_is_reused() {
     let backend = SqliteBackend::new();
     let store = backend.open();
-    pay(&*store, 0..300).await;
+    pay(&store, 0..300).await;
     let before = pages(&backend.path());
     let over = store.ended(1_000, 1_000, usize::MAX).await.expect("read");
     assert_eq!(store.archive(over, 1_000).await, Ok(300));
     let last = store.events(1_499, 1).await.expect("read").remove(0);
     store.cut_trail(last, 1_000).await.expect("stored");
-    pay(&*store, 300..600).await;
+    pay(&store, 300..600).await;
     let after = pages(&backend.path());
     assert!(after * 2 < before * 3, "{before} pages, then {after}");
 }
@@ -45,7 +45,7 @@ async fn the_space_of_archived_requests_is_reused() {
 #[tokio::test]
 async fn limits_count_again_after_an_unlimited_allowance_that_an_older_build_recorded() {
     let backend = SqliteBackend::new();
-    pay(&*backend.open(), 0..1).await;
+    pay(&backend.open(), 0..1).await;
     until_released(&backend.path());
     let database = rusqlite::Connection::open(backend.path()).expect("opens");
     database.execute("UPDATE debit SET amount = ?1, total = ?1", [[0xff_u8; 32]]).expect("stored");
@@ -61,7 +61,7 @@ async fn limits_count_again_after_an_unlimited_allowance_that_an_older_build_rec
 async fn a_store_that_was_closed_is_one_file() {
     let backend = SqliteBackend::new();
     let store = backend.open();
-    pay(&*store, 0..3).await;
+    pay(&store, 0..3).await;
     store.request(id(0)).await.expect("read");
     drop(store);
     let files = std::fs::read_dir(backend.0.path()).expect("a folder");
@@ -71,7 +71,7 @@ async fn a_store_that_was_closed_is_one_file() {
     assert_eq!(names, ["c.db", "c.db.lock"]);
     let copy = backend.0.path().join("copy.db");
     std::fs::copy(backend.path(), &copy).expect("copies");
-    let copy = Sqlite::open(&copy).expect("opens");
+    let copy = Store::open_sqlite(&copy).expect("opens");
     assert_eq!(copy.request(id(2)).await.expect("read").state, State::Released);
 }
 
@@ -79,16 +79,16 @@ async fn a_store_that_was_closed_is_one_file() {
 async fn a_store_in_use_can_be_copied() {
     let backend = SqliteBackend::new();
     let store = backend.open();
-    pay(&*store, 0..3).await;
+    pay(&store, 0..3).await;
     let to = backend.0.path().join("copy.db");
-    Sqlite::copy(&backend.path(), &to).expect("copies");
-    pay(&*store, 3..4).await;
-    let copy = Sqlite::open(&to).expect("opens");
+    Store::copy_sqlite(&backend.path(), &to).expect("copies");
+    pay(&store, 3..4).await;
+    let copy = Store::open_sqlite(&to).expect("opens");
     let shown = copy.page(Query::default()).await.expect("read");
     assert_eq!(shown.requests.len(), 3);
     assert_eq!(copy.events(0, 100).await.expect("valid hash chain").len(), 15);
     for (from, to) in [(backend.path(), to), ("none.db".into(), "new.db".into())] {
-        let refused = Sqlite::copy(&from, &to).expect_err("no copy");
+        let refused = Store::copy_sqlite(&from, &to).expect_err("no copy");
         assert!(matches!(refused, StoreError::Unavailable(_)), "{refused}");
     }
     assert!(!Path::new("none.db").exists());
@@ -103,7 +103,7 @@ fn a_store_of_a_newer_build_is_refused_with_its_layout() {
     raised.expect("writes");
     drop(database);
     until_released(&backend.path());
-    let refused = Sqlite::open(&backend.path()).expect_err("newer");
+    let refused = Store::open_sqlite(&backend.path()).expect_err("newer");
     assert!(matches!(refused, StoreError::Newer { found: 1_000, .. }), "{refused}");
 }
 
@@ -116,7 +116,7 @@ async fn the_released_builds_store_opens_whole() {
     for round in 0..2 {
         let path = folder.path().join("coordinator.db");
         until_released(&path);
-        let store = Sqlite::open(&path).expect("opens");
+        let store = Store::open_sqlite(&path).expect("opens");
         let keys = store.keys().await.expect("read");
         let names: Vec<_> = keys.iter().map(|key| key.name.as_str()).collect();
         assert_eq!(names, ["hot", "eth-hot", "tap"]);
@@ -145,7 +145,7 @@ async fn the_released_builds_store_opens_whole() {
         assert_eq!(refused.await.map(|_| ()), Err(StoreError::Conflict { existing }));
     }
     let backend = SqliteBackend::new();
-    Sqlite::copy(&folder.path().join("coordinator.db"), &backend.path()).expect("copies");
+    Store::copy_sqlite(&folder.path().join("coordinator.db"), &backend.path()).expect("copies");
     super::books::assert_usable(&backend).await;
 }
 
@@ -154,7 +154,7 @@ async fn a_store_is_unavailable_while_one_of_its_files_is_not_at_its_path() {
     for name in ["c.db", "c.db-wal"] {
         let backend = SqliteBackend::new();
         let store = backend.open();
-        pay(&*store, 0..1).await;
+        pay(&store, 0..1).await;
 
         let file = backend.path().with_file_name(name);
         let moved = file.with_file_name("moved");
@@ -164,6 +164,6 @@ async fn a_store_is_unavailable_while_one_of_its_files_is_not_at_its_path() {
         assert!(error.contains(&format!("{name} was removed, moved or replaced")), "{error}");
 
         std::fs::rename(&moved, &file).expect("moved back");
-        pay(&*store, 1..2).await;
+        pay(&store, 1..2).await;
     }
 }

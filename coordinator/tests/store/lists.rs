@@ -16,7 +16,7 @@ const COUNT: u32 = 12;
 
 /// Submits three requests per millisecond. Every second is for wallet `cold`, and every third
 /// waits.
-async fn fill(store: &Arc<dyn Store>) {
+async fn fill(store: &Arc<Store>) {
     for number in 0..COUNT {
         let wallet = wallet_of(number).into();
         let request = NewRequest { wallet, ..new(number) };

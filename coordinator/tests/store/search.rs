@@ -84,18 +84,18 @@ fn request_on(
     }
 }
 
-async fn open(backend: &impl Backend) -> Arc<dyn Store> {
+async fn open(backend: &impl Backend) -> Arc<Store> {
     open_with(backend, "").await
 }
 
 /// Opens a store whose policy has these further tables.
-async fn open_with(backend: &impl Backend, tables: &str) -> Arc<dyn Store> {
+async fn open_with(backend: &impl Backend, tables: &str) -> Arc<Store> {
     let store = backend.open();
-    add_policy(&*store, tables).await;
+    add_policy(&store, tables).await;
     store
 }
 
-async fn add_policy(store: &dyn Store, tables: &str) {
+async fn add_policy(store: &Store, tables: &str) {
     let document = include_str!("../../../policy/tests/data/full.toml");
     let policy = PolicyRow {
         version: 42,
@@ -107,11 +107,11 @@ async fn add_policy(store: &dyn Store, tables: &str) {
     store.add_policy(policy).await.expect("stored");
 }
 
-async fn submit(store: &dyn Store, request: NewRequest, judge: Judge, at_ms: u64) {
+async fn submit(store: &Store, request: NewRequest, judge: Judge, at_ms: u64) {
     store.submit(request, judge, Reach::Sign, at_ms).await.expect("stored");
 }
 
-async fn index(store: &dyn Store) {
+async fn index(store: &Store) {
     while store.index_payments(keys()).await.expect("indexed") != Indexed::All {}
 }
 
@@ -130,7 +130,7 @@ fn number(payment: &Payment) -> u32 {
 }
 
 /// The numbers of the payments on all pages, and how many pages were partial.
-async fn pages(store: &dyn Store, mut search: Search) -> (Vec<u32>, usize) {
+async fn pages(store: &Store, mut search: Search) -> (Vec<u32>, usize) {
     let (mut numbers, mut partial) = (Vec::new(), 0);
     loop {
         let found = store.search(search.clone(), [].into()).await.expect("read");
@@ -206,7 +206,7 @@ pub(super) async fn payments_are_found_by_every_search_field(backend: &impl Back
 
 pub(super) async fn only_a_payment_makes_an_address_known(backend: &impl Backend) {
     let (store, transfers) = backend.open_with_transfers();
-    add_policy(&*store, "").await;
+    add_policy(&store, "").await;
 
     // Adding a multiple of 58^4 keeps the last four digits of base58.
     let plus = |added: u64| {
@@ -227,12 +227,12 @@ pub(super) async fn only_a_payment_makes_an_address_known(backend: &impl Backend
     ];
     for (number, (to, lamports, judge)) in (0..).zip(cases) {
         let instruction = Instruction::transfer(Address::from_bytes(WALLET), to, lamports);
-        submit(&*store, request(number, "hot-sol", "", &[instruction]), judge, 100).await;
+        submit(&store, request(number, "hot-sol", "", &[instruction]), judge, 100).await;
     }
     for number in 0..4 {
         store.advance(id(number), release(200)).await.expect("stored");
     }
-    index(&*store).await;
+    index(&store).await;
 
     let found = transfers.paid_resembling(vec![asked, payee(11)]).await.expect("read");
     assert_eq!(found, [paid]);
@@ -376,7 +376,7 @@ fn an_invalid_search_names_its_field() {
 }
 
 /// Checks that payments stored by a released build are decoded with that store's keys and policy.
-pub(super) async fn finds_the_released_builds_payments(store: &dyn Store) {
+pub(super) async fn finds_the_released_builds_payments(store: &Store) {
     let package = &store.keys().await.expect("read")[0].package;
     let package = quorate_core::keys::PublicKeyPackage::decode(package).expect("a key");
     let key = RootKey { scheme: Scheme::Ed25519, public_key: package.public_key() };

@@ -84,7 +84,7 @@ fn signed_tx(byte: u8) -> Vec<u8> {
 }
 
 struct Stores {
-    requests: Arc<dyn Store>,
+    requests: Arc<Store>,
     transfers: TransferStore,
 }
 

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use quorate_coordinator::store::Postgres;
+use quorate_coordinator::store::{Store, postgres};
 use quorate_testkit::postgres::query;
 
 use super::postgres::Instance;
@@ -59,7 +59,10 @@ fn check(server: &Instance, cases: &[(&str, &str, &str)]) {
         let psql = psql.args(["-Xwc", "", &url]).env("HOME", &folder).output().expect("psql");
         assert_eq!(psql.status.success(), error.is_empty(), "{url}: {psql:?}");
         let opened = [url, pairs].map(|text| {
-            (Postgres::address(&text, None).and_then(|address| Postgres::open(&address)), text)
+            (
+                postgres::address(&text, None).and_then(|address| Store::open_postgres(&address)),
+                text,
+            )
         });
         for (opened, text) in opened {
             let found = opened.err().map(|error| error.to_string()).unwrap_or_default();
@@ -156,9 +159,9 @@ fn certificates_are_accepted_and_rejected_as_by_psql() {
     present("outside", "");
     // Stricter than psql, which applies name constraints only to common names with a dot.
     let url = format!("postgres://quorate@localhost:{}/postgres", server.port);
-    let constrained = Postgres::address(&url, Some(&server.folder.join("constrained.pem")));
-    let error =
-        Postgres::open(&constrained.expect("an address")).expect_err("outside the constraints");
+    let constrained = postgres::address(&url, Some(&server.folder.join("constrained.pem")));
+    let error = Store::open_postgres(&constrained.expect("an address"))
+        .expect_err("outside the constraints");
     assert!(error.to_string().contains("UnknownIssuer"), "{error}");
 
     server.shell("echo 'hostssl all all 127.0.0.1/32 cert' >data/pg_hba.conf");
@@ -192,17 +195,17 @@ fn renewed_certificates_are_read_for_each_connection() {
     ];
     let addresses = addresses.map(|url| {
         assert_eq!(query(&url, "SELECT 1"), "1");
-        Postgres::address(&url, None).expect("an address")
+        postgres::address(&url, None).expect("an address")
     });
 
     renew();
     for address in &addresses {
-        Postgres::open(address).expect("the new certificate is trusted");
+        Store::open_postgres(address).expect("the new certificate is trusted");
     }
 
     server.shell("echo 'half written' >trusted.pem");
     for address in &addresses {
-        Postgres::open(address).expect("the last valid file is used");
+        Store::open_postgres(address).expect("the last valid file is used");
     }
 }
 
@@ -221,12 +224,12 @@ fn unauthenticated_remote_servers_and_unsupported_parameters_are_refused() {
         ("sslmode=require&target_session_attrs=standby", "must be primary"),
     ] {
         let url = format!("postgres://quorate:secret?@db.invalid/quorate?{parameters}");
-        let found = Postgres::address(&url, None).expect_err(parameters).to_string();
+        let found = postgres::address(&url, None).expect_err(parameters).to_string();
         assert!(found.contains(error) && !found.contains("secret"), "{parameters}: {found}");
     }
     for parameters in ["sslmode=verify-full&password=secret&user", "application_name"] {
         let url = format!("postgres://db.invalid/quorate?{parameters}=me@localhost");
-        let found = Postgres::address(&url, None).expect_err("another host").to_string();
+        let found = postgres::address(&url, None).expect_err("another host").to_string();
         assert!(found.contains("%40") && !found.contains("secret"), "{found}");
     }
 }

@@ -71,7 +71,7 @@ pub(crate) fn check_url(url: &str) -> Result<(), Fail> {
         return wrong("contains a space, quote, backslash or non-ASCII character")
             .map_err(|fail: Fail| fail.hint("percent-encode such characters"));
     }
-    quorate_coordinator::store::Postgres::check_url(url)
+    quorate_coordinator::store::postgres::check_url(url)
         .or_else(|problem| wrong(&format!("is invalid: {problem}")))
 }
 

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_coordinator::store::Postgres;
+use quorate_coordinator::store::{Store, postgres};
 
 use super::free_address;
 use crate::fail::{Exit, Fail};
@@ -89,9 +89,9 @@ impl Server {
 
     fn await_ready(&mut self) -> Result<(), Fail> {
         let begun = Instant::now();
-        let address = Postgres::address(&self.url, None).map_err(Fail::failed)?;
+        let address = postgres::address(&self.url, None).map_err(Fail::failed)?;
         loop {
-            let Err(error) = Postgres::open(&address) else {
+            let Err(error) = Store::open_postgres(&address) else {
                 return Ok(());
             };
             let stopped = !matches!(self.child.try_wait(), Ok(None));

@@ -4,7 +4,7 @@ use std::io;
 
 use quorate_coordinator::{
     Config, RunError,
-    store::{Sqlite, StoreError},
+    store::{Store, StoreError},
 };
 use quorate_file_guard::disk::{folder_of, sync_folder_of};
 use quorate_node_cli::{Outcome, args::RunArgs, config::ConfigFile, service, signals::StopSignals};
@@ -72,7 +72,7 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     }
     let file = tempfile::Builder::new().suffix(".part").tempfile_in(folder_of(&args.out));
     let file = file.map_err(unwritten)?;
-    Sqlite::copy(&config.store, file.path()).map_err(Fail::failed)?;
+    Store::copy_sqlite(&config.store, file.path()).map_err(Fail::failed)?;
     let bytes = file.path().metadata().map_err(unwritten)?.len();
     let kept = file.persist_noclobber(&args.out);
     kept.map_err(|error| unwritten(error.error))?;

@@ -61,7 +61,7 @@ pub(super) fn open(config: &Config, cluster: &ClusterFile) -> Result<Recorder, O
 pub struct Audit {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
-    store: Arc<dyn Store>,
+    store: Arc<Store>,
     released: Arc<ReleasedRequests>,
     links: Arc<Links>,
     tasks: Tasks,

@@ -69,7 +69,7 @@ pub(super) fn annotate(status: &mut v1::RequestStatus, conflicts: &[ConflictingR
 
 /// Returns the requests that use the same nonce or inputs as the queried one.
 pub(super) async fn find(
-    store: &dyn Store,
+    store: &Store,
     query: ConflictQuery,
 ) -> Result<Vec<ConflictingRequest>, StoreError> {
     let found = store.conflicting(vec![query]).await?;

@@ -38,7 +38,7 @@ mod voting;
 pub(crate) struct Governance {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
-    store: Arc<dyn Store>,
+    store: Arc<Store>,
     keys: Arc<Keys>,
     links: Arc<Links>,
     deadlines: Arc<Deadlines>,

@@ -24,7 +24,7 @@ mod peers;
 pub(crate) struct KeyLifecycle {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
-    store: Arc<dyn Store>,
+    store: Arc<Store>,
     links: Arc<Links>,
     signing: Arc<Signing>,
     tasks: Tasks,
@@ -61,7 +61,7 @@ impl StoredKeyState {
         let files = EvidenceFiles::beside(&config.store);
         let evidence = evidence::EvidenceIndex::load(&evidence_rows, files);
         let ceremonies = dkg::Ceremonies::default();
-        let keys = peers::read_keys(&**store, |row| ceremonies.record(row)).await?;
+        let keys = peers::read_keys(store, |row| ceremonies.record(row)).await?;
         let operations =
             operations::Operations::load(store.key_orders(operations::MAX_LISTED).await?);
         Ok(Self { keys: Arc::new(keys), ceremonies, operations, evidence })

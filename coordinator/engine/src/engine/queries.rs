@@ -36,7 +36,7 @@ pub(crate) use self::transfers::{Poll, RelayerInstance};
 /// Answers queries over the store, and maintains its search index and archive.
 pub struct Queries {
     config: Arc<Config>,
-    store: Arc<dyn Store>,
+    store: Arc<Store>,
     transfers: TransferStore,
     stopping: CancellationToken,
     audit: Arc<Audit>,

@@ -94,7 +94,7 @@ struct LiveRequest {
 pub struct Requests {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
-    store: Arc<dyn Store>,
+    store: Arc<Store>,
     transfers: TransferStore,
     feed: transfers::TransferFeed,
     node_calls: transfers::NodeCallSlots,

@@ -13,7 +13,7 @@ use crate::{config::Config, links::Links, signing::Signing, tasks::Tasks};
 pub(super) struct Resources {
     pub(super) cluster: Arc<ClusterFile>,
     pub(super) config: Arc<Config>,
-    pub(super) store: Arc<dyn Store>,
+    pub(super) store: Arc<Store>,
     pub(super) transfers: TransferStore,
     pub(super) links: Arc<Links>,
     pub(super) signing: Arc<Signing>,

@@ -35,7 +35,7 @@ mod watchdog;
 pub struct Supervisor {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
-    store: Arc<dyn Store>,
+    store: Arc<Store>,
     links: Arc<Links>,
     signing: Arc<Signing>,
     tasks: Tasks,

@@ -129,12 +129,13 @@ fn revocations(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::Sqlite;
+    use crate::store::Store;
 
     #[tokio::test]
     async fn a_revocation_ends_with_its_allowance_and_ignores_replayed_reports() {
         let dir = tempfile::tempdir().unwrap();
-        let (_, store) = TransferStore::with_store(Sqlite::open(&dir.path().join("db")).unwrap());
+        let store = Store::open_sqlite(&dir.path().join("db")).unwrap();
+        let store = TransferStore::new(store.into());
         let allowance = v1::Allowance { standard: "erc20".into(), ..Default::default() };
         let report = |issued_ms, allowances| v1::AllowanceReport {
             wallet: "hot".into(),

@@ -5,12 +5,9 @@
 
 use std::path::Path;
 
-use quorate_net::postgres::{TlsRules, check_url};
+use quorate_net::postgres::TlsRules;
 
-use super::{
-    StoreError,
-    runner::{Runner, Runs},
-};
+use super::{Access, Store, StoreError, runner::Runner};
 
 mod address;
 mod connection;
@@ -24,72 +21,50 @@ mod tests;
 
 pub use address::Address;
 use connection::Server;
-pub use peers::Peers;
+pub(super) use peers::Peers;
 
 /// Maximum number of concurrent readers.
 const READERS: usize = 8;
 
-/// A store on a PostgreSQL server. Dropping it finishes the steps that were accepted.
-#[derive(Debug)]
-pub struct Postgres {
-    runner: Runner,
-    peers: Peers,
+/// Parses a libpq connection string and loads the certificates that it names. A remote server must
+/// be authenticated: by `sslmode` and `sslrootcert` in `url`, or by `authority`, the CA of its
+/// certificate.
+///
+/// # Errors
+/// [`StoreError::Unavailable`] if the URL or the CA is invalid, or a required CA is missing.
+pub fn address(url: &str, authority: Option<&Path>) -> Result<Address, StoreError> {
+    Address::load(url, authority, Path::new(""))
+        .map_err(|message| StoreError::Unavailable(format!("postgres: {message}")))
 }
 
-impl Postgres {
-    /// Connects, migrates the tables and registers this coordinator with the others.
+/// Checks the syntax and parameters of a connection string, without reading any file.
+///
+/// # Errors
+/// A description of the problem, without the password.
+pub fn check_url(url: &str) -> Result<(), String> {
+    quorate_net::postgres::check_url(url, TlsRules::Coordinator)
+}
+
+impl Store {
+    /// Connects to PostgreSQL, migrates the tables and registers this coordinator with the others.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] if the server is unusable at this address; [`StoreError::Newer`]
     /// if a newer build has migrated the database.
-    pub fn open(address: &Address) -> Result<Self, StoreError> {
+    pub fn open_postgres(address: &Address) -> Result<Self, StoreError> {
         // The driver blocks on its own runtime, which is not allowed on an async thread.
-        std::thread::scope(|scope| {
-            let opened = scope.spawn(|| Self::connect(address));
-            opened
-                .join()
-                .unwrap_or_else(|_| Err(StoreError::Unavailable("the driver failed".to_owned())))
-        })
-    }
-
-    /// Parses a libpq connection string and loads the certificates that it names. A remote server
-    /// must be authenticated: by `sslmode` and `sslrootcert` in `url`, or by `authority`, the CA of
-    /// its certificate.
-    ///
-    /// # Errors
-    /// [`StoreError::Unavailable`] if the URL or the CA is invalid, or a required CA is missing.
-    pub fn address(url: &str, authority: Option<&Path>) -> Result<Address, StoreError> {
-        let address = Address::load(url, authority, Path::new(""));
-        address.map_err(|message| StoreError::Unavailable(format!("postgres: {message}")))
-    }
-
-    /// Checks the syntax and parameters of a connection string, without reading any file.
-    ///
-    /// # Errors
-    /// A description of the problem, without the password.
-    #[doc(hidden)]
-    pub fn check_url(url: &str) -> Result<(), String> {
-        check_url(url, TlsRules::Coordinator)
-    }
-
-    fn connect(address: &Address) -> Result<Self, StoreError> {
-        let number = migration::prepare(address)?;
-        let writer = Server::connect(address, number)?;
-        let peers = Peers::watch(address, number)?;
-        let reader = address.clone();
-        let runner = Runner::start(Box::new(writer), READERS, move || {
-            Ok(Box::new(Server::connect(&reader, number)?))
-        })?;
-        Ok(Self { runner, peers })
+        let opened = std::thread::scope(|scope| scope.spawn(|| connect(address)).join());
+        opened.unwrap_or_else(|_| Err(StoreError::Unavailable("the driver failed".to_owned())))
     }
 }
 
-impl Runs for Postgres {
-    fn runner(&self) -> &Runner {
-        &self.runner
-    }
-
-    fn peers(&self) -> Option<&Peers> {
-        Some(&self.peers)
-    }
+fn connect(address: &Address) -> Result<Store, StoreError> {
+    let number = migration::prepare(address)?;
+    let writer = Server::connect(address, number)?;
+    let peers = Peers::watch(address, number)?;
+    let reader = address.clone();
+    let runner = Runner::start(Box::new(writer), READERS, move || {
+        Ok(Box::new(Server::connect(&reader, number)?))
+    })?;
+    Ok(Store { runner, access: Access::Shared(peers) })
 }

@@ -1,13 +1,12 @@
 //! Runs store steps on any database, with one writer thread and a pool of read connections.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{any::Any, sync::Arc, thread::JoinHandle};
 
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
     Answer, StoreError,
-    postgres::Peers,
     sql::{Database, Purpose},
     writer::{self, Finish, Job, WriteMonitor},
 };
@@ -15,36 +14,6 @@ use crate::log;
 
 /// Capacity of the writer's queue; further callers wait.
 const QUEUE: usize = 4_096;
-
-/// A store that is backed by a [`Runner`].
-pub trait Runs: Send + Sync {
-    /// Returns the runner.
-    fn runner(&self) -> &Runner;
-
-    /// Returns the watcher of other coordinators, if the database is shared.
-    fn peers(&self) -> Option<&Peers> {
-        None
-    }
-}
-
-/// A store on either database.
-pub(super) struct AnyDatabase(pub(super) Arc<dyn Runs>);
-
-impl Runs for AnyDatabase {
-    fn runner(&self) -> &Runner {
-        self.0.runner()
-    }
-
-    fn peers(&self) -> Option<&Peers> {
-        self.0.peers()
-    }
-}
-
-impl core::fmt::Debug for AnyDatabase {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("AnyDatabase").finish_non_exhaustive()
-    }
-}
 
 /// A step whose closure and output types are erased, so that the channels and tasks that run steps
 /// are compiled once and not for each step.
@@ -70,7 +39,7 @@ fn downcast<T: 'static>(output: Answer<'_, StepOutput>) -> Answer<'_, T> {
 type Open = dyn Fn() -> Result<Box<dyn Database>, StoreError> + Send + Sync;
 
 /// The connections of a store. Dropping it finishes the steps that were accepted.
-pub struct Runner {
+pub(super) struct Runner {
     jobs: Option<mpsc::Sender<Job>>,
     thread: Option<JoinHandle<()>>,
     readers: Arc<Readers>,
@@ -175,7 +144,7 @@ impl Runner {
             db.begin(Purpose::Read)?;
             let result = work(&*db);
             if db.roll_back().is_ok() {
-                readers.idle().push(db);
+                readers.idle.lock().push(db);
             }
             result.map(|found| (found, turn))
         });
@@ -207,18 +176,14 @@ impl Drop for Readers {
 impl Readers {
     /// Closes the idle connections on a new thread: PostgreSQL's would panic on an async one.
     fn close_idle(&self) {
-        let idle = core::mem::take(&mut *self.idle());
+        let idle = core::mem::take(&mut *self.idle.lock());
         if !idle.is_empty() && std::thread::spawn(move || drop(idle)).join().is_err() {
             log::error!("a store thread panicked");
         }
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<Box<dyn Database>>> {
-        self.idle.lock()
-    }
-
     fn take(&self) -> Result<Box<dyn Database>, StoreError> {
-        let idle = self.idle().pop();
+        let idle = self.idle.lock().pop();
         idle.map_or_else(|| (self.open)(), Ok)
     }
 }

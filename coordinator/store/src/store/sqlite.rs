@@ -19,8 +19,8 @@ use rusqlite::{
 };
 
 use super::{
-    StoreError,
-    runner::{Runner, Runs, unavailable},
+    Access, Store, StoreError,
+    runner::{Runner, unavailable},
     sql::{Database, Deferred, Kind, Param, Purpose, RefusedJobs, Row, Value, to_sql},
 };
 use crate::log;
@@ -63,23 +63,14 @@ const READERS: usize = 8;
 /// write-ahead log, while the pages of a payment do not.
 const MIN_FREE_BYTES: u64 = 1 << 20;
 
-/// A store in one SQLite file. Dropping it finishes the steps that were accepted and closes the
-/// file, which then holds everything.
-#[derive(Debug)]
-pub struct Sqlite {
-    // Dropped before the lock.
-    runner: Runner,
-    _lock: File,
-}
-
-impl Sqlite {
-    /// Opens or creates the file, brings its tables up to date and takes the process lock
-    /// `<path>.lock`.
+impl Store {
+    /// Opens or creates a SQLite file, brings its tables up to date and takes the process lock
+    /// `<path>.lock`. Once the store is dropped, that one file holds everything.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] if another process holds the lock or the file cannot be used;
     /// [`StoreError::Newer`] if a newer build wrote it.
-    pub fn open(path: &Path) -> Result<Self, StoreError> {
+    pub fn open_sqlite(path: &Path) -> Result<Self, StoreError> {
         let lock = lock(path)?;
         let connection = connect(path)?;
         let files = Arc::new(SqliteGuard::at(path).map_err(|error| unavailable(&error))?);
@@ -92,13 +83,7 @@ impl Sqlite {
             connection.busy_timeout(Duration::from_secs(5))?;
             Ok(Box::new(GuardedConnection::new(connection, &files)))
         })?;
-        Ok(Self { runner, _lock: lock })
-    }
-}
-
-impl Runs for Sqlite {
-    fn runner(&self) -> &Runner {
-        &self.runner
+        Ok(Self { runner, access: Access::Exclusive { _lock: lock } })
     }
 }
 
@@ -320,7 +305,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("db");
         let moved = dir.path().join("moved");
-        let store = Sqlite::open(&path).unwrap();
+        let store = Store::open_sqlite(&path).unwrap();
 
         let from = path.clone();
         let to = moved.clone();
@@ -334,7 +319,7 @@ mod tests {
         assert!(error.contains("and restart the coordinator"), "{error}");
 
         drop(store);
-        let store = Sqlite::open(&path).unwrap();
+        let store = Store::open_sqlite(&path).unwrap();
         store.runner.write(|db| db.run("DROP TABLE reported_as_failed")).await.unwrap();
     }
 }

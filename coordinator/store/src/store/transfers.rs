@@ -15,7 +15,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt,
     sync::Arc,
 };
 
@@ -25,7 +24,7 @@ use quorate_proto::v1::{self, CopyCursor, Quote, QuoteQuery};
 
 use super::{
     Answer, Decided, Judge, NewRequest, Reach, RequestId, Store,
-    runner::{AnyDatabase, Runs},
+    runner::Runner,
     steps::{
         requests,
         search::paid,
@@ -125,29 +124,17 @@ pub struct StoredQuote {
 }
 
 /// Access to the transfers of a store. Every method is one atomic, durable step.
-#[derive(Clone)]
-pub struct TransferStore(Arc<dyn Runs>);
-
-impl fmt::Debug for TransferStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TransferStore").finish_non_exhaustive()
-    }
-}
+#[derive(Clone, Debug)]
+pub struct TransferStore(Arc<Store>);
 
 impl TransferStore {
-    /// Returns both views of a [`Sqlite`](super::Sqlite) or [`Postgres`](super::Postgres) store.
     #[must_use]
-    pub fn with_store(store: impl Runs + fmt::Debug + 'static) -> (Arc<dyn Store>, Self) {
-        Self(Arc::new(store)).into_views()
+    pub const fn new(store: Arc<Store>) -> Self {
+        Self(store)
     }
 
-    /// Not generic, so that the steps of [`Store`] are compiled once for both databases.
-    fn into_views(self) -> (Arc<dyn Store>, Self) {
-        (Arc::new(AnyDatabase(Arc::clone(&self.0))), self)
-    }
-
-    pub(super) fn runner(&self) -> &super::runner::Runner {
-        self.0.runner()
+    pub(super) fn runner(&self) -> &Runner {
+        &self.0.runner
     }
 
     /// Like [`Store::submit`], for a transfer, attempt or retry.

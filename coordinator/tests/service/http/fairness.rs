@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use coordinator::store::{Decision, Judge, Judgement, RequestId, Sqlite, Store as _};
+use coordinator::store::{Decision, Judge, Judgement, RequestId, Store};
 use futures_util::future::join_all;
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_cluster_testkit::people::person_key;
@@ -212,7 +212,7 @@ async fn neither_a_neighbour_nor_a_stolen_key_or_session_uses_up_a_persons_calls
 async fn a_caller_that_hangs_up_frees_no_reader_before_its_query_has_ended() {
     const READERS: usize = 8;
     let folder = tempfile::tempdir().expect("a folder");
-    let store = Sqlite::open(&folder.path().join("store.db")).expect("opens");
+    let store = Store::open_sqlite(&folder.path().join("store.db")).expect("opens");
     let (entered, mut inside) = mpsc::unbounded_channel();
     let end = Arc::new(Barrier::new(READERS + 1));
     let held = Arc::clone(&end);

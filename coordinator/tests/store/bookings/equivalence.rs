@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 
 use coordinator::state::Event;
 use coordinator::store::bookings::Plan;
-use coordinator::store::{Answer, Case, Decision, Judge, Move, Postgres, Reach, Store};
+use coordinator::store::{Answer, Case, Decision, Judge, Move, Reach, Store, postgres};
 use futures_util::future::{BoxFuture, join_all};
 use quorate_cluster_testkit::pooler::Pooler;
 use quorate_testkit::postgres::{database, query};
@@ -42,7 +42,7 @@ fn describe<'a, T: Debug + 'a>(answer: Answer<'a, T>) -> BoxFuture<'a, String> {
     })
 }
 
-fn random_job(store: &dyn Store, index: u32) -> BoxFuture<'_, String> {
+fn random_job(store: &Store, index: u32) -> BoxFuture<'_, String> {
     let random = Sha256::digest(index.to_be_bytes());
     let number = index / 6 + u32::from(random[0] % 4);
     let request = id(number);
@@ -67,7 +67,7 @@ fn random_job(store: &dyn Store, index: u32) -> BoxFuture<'_, String> {
     }
 }
 
-async fn run_jobs(store: &dyn Store) -> Vec<String> {
+async fn run_jobs(store: &Store) -> Vec<String> {
     let mut answers = Vec::new();
     // The full size reaches a refund between two equally near buckets.
     for group in 0..quick_or_full(12, 90) {
@@ -110,12 +110,12 @@ async fn random_jobs_leave_equal_tables() {
     let Some(direct) = database() else { return };
     let pooler = database().and_then(|url| Pooler::start(&url));
     let backend = SqliteBackend::new();
-    let expected = run_jobs(&*backend.open()).await;
+    let expected = run_jobs(&backend.open()).await;
     let sqlite = rusqlite::Connection::open(backend.path()).expect("opens");
 
     for url in [&direct].into_iter().chain(pooler.as_ref().map(|pooler| &pooler.url)) {
-        let address = Postgres::address(url, None).expect("an address");
-        let answers = run_jobs(&Postgres::open(&address).expect("opens")).await;
+        let address = postgres::address(url, None).expect("an address");
+        let answers = run_jobs(&Store::open_postgres(&address).expect("opens")).await;
         for (index, answer) in answers.iter().enumerate() {
             assert_eq!(*answer, expected[index], "job {index}");
         }

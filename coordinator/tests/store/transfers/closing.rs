@@ -3,7 +3,7 @@
 use coordinator::{
     ids::TransferId,
     state::{Event, State},
-    store::{Postgres, Reach},
+    store::{Reach, postgres},
     transfer_machine::{
         ClosingObstacle, ClosingOutcome,
         TransferState::{Failed, Unknown, Void, Waiting},
@@ -134,7 +134,7 @@ async fn the_states_of_an_earlier_release_stay_unless_the_nodes_contradict_them(
     })
     .await;
     let Some(url) = database() else { return };
-    let backend = PostgresBackend(Some(Postgres::address(&url, None).expect("an address")));
+    let backend = PostgresBackend(Some(postgres::address(&url, None).expect("an address")));
     let as_earlier_build = |sql: &str| psql(&url, &format!("SET quorate.transfers TO 'on'; {sql}"));
     earlier_rows_are_checked(&backend, || {
         let downgrade =

@@ -33,7 +33,7 @@ async fn a_store_without_the_tables_of_transfers_is_migrated() {
     })
     .await;
     let Some(url) = database() else { return };
-    let address = coordinator::store::Postgres::address(&url, None).expect("an address");
+    let address = coordinator::store::postgres::address(&url, None).expect("an address");
     let run = |sql: &str| psql(&url, sql);
     is_migrated(&PostgresBackend(Some(address)), || {
         assert!(run(&format!(

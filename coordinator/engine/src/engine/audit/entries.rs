@@ -40,7 +40,7 @@ fn kind(word: &str) -> Kind {
 
 /// Builds the entries of one batch of rows, reading each request at most once.
 pub(super) struct EntryBuilder<'e> {
-    store: &'e dyn Store,
+    store: &'e Store,
     released: &'e ReleasedRequests,
     config: &'e Config,
     /// `None` for a request that the store has archived or deleted.
@@ -49,7 +49,7 @@ pub(super) struct EntryBuilder<'e> {
 
 impl<'e> EntryBuilder<'e> {
     pub(super) const fn new(
-        store: &'e dyn Store,
+        store: &'e Store,
         released: &'e ReleasedRequests,
         config: &'e Config,
     ) -> Self {

@@ -102,7 +102,7 @@ impl Audit {
                     .with("until", until);
                 self.recorder.note_folded(entry);
             }
-            let mut sources = EntryBuilder::new(&*self.store, &self.released, &self.config);
+            let mut sources = EntryBuilder::new(&self.store, &self.released, &self.config);
             for row in &rows {
                 if log.append_marked(sources.entry(row).await?, mark(row)).is_err() {
                     // A long event table is read faster than the log can write it.

@@ -16,7 +16,7 @@ use crate::keys::{Key, Keys};
 /// # Errors
 /// A store failure.
 pub(super) async fn read_keys(
-    store: &dyn Store,
+    store: &Store,
     mut note: impl FnMut(KeyRow),
 ) -> Result<Keys, StoreError> {
     let keys = Keys::default();
@@ -34,7 +34,7 @@ pub(super) async fn read_keys(
 
 impl KeyLifecycle {
     pub(in crate::engine) async fn reload_keys(&self) -> Result<(), Failure> {
-        let read = read_keys(&*self.store, |row| self.ceremonies.record(row));
+        let read = read_keys(&self.store, |row| self.ceremonies.record(row));
         for key in read.await.map_err(from_store)?.all() {
             // This coordinator may have stored a newer sharing since the read.
             let known = self.keys.get(&key.id());

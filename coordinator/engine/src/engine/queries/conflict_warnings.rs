@@ -41,7 +41,7 @@ impl Queries {
         if !matches!(failure.code(), FailureCode::Unknown | FailureCode::Conflict) {
             return failure;
         }
-        let conflicts = match conflicts::find(&*self.store, ConflictQuery::Stored(id)).await {
+        let conflicts = match conflicts::find(&self.store, ConflictQuery::Stored(id)).await {
             Ok(conflicts) => conflicts,
             Err(error) => return from_store(error),
         };

@@ -185,7 +185,7 @@ impl Requests {
         if conflicts::ended_unsigned(status) {
             conflicts::annotate(
                 status,
-                &conflicts::find(&*self.store, query).await.map_err(from_store)?,
+                &conflicts::find(&self.store, query).await.map_err(from_store)?,
             );
         }
         Ok(())

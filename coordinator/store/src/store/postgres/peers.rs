@@ -49,7 +49,7 @@ const STEPS: i64 = 256;
 
 /// Watches the other coordinators until it is dropped.
 #[derive(Debug)]
-pub struct Peers {
+pub(in crate::store) struct Peers {
     /// Closing this queue ends the thread.
     news: tokio::sync::Mutex<mpsc::Receiver<News>>,
     is_leader: Arc<AtomicBool>,

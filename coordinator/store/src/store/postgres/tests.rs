@@ -10,12 +10,12 @@ use std::{sync::mpsc, thread::sleep, time::Duration};
 
 use futures_util::FutureExt as _;
 
-use super::Postgres;
+use crate::store::{Store, postgres};
 
 #[tokio::test]
 async fn a_read_may_end_while_the_store_closes() {
     let Some(url) = quorate_testkit::postgres::database() else { return };
-    let store = Postgres::open(&Postgres::address(&url, None).unwrap()).unwrap();
+    let store = Store::open_postgres(&postgres::address(&url, None).unwrap()).unwrap();
     let (sender, receiver) = mpsc::sync_channel(0);
 
     // The write keeps the store closing until the read has returned its connection.

@@ -4,16 +4,16 @@ use std::{fs::File, path::Path, time::Duration};
 
 use rusqlite::{Connection, OpenFlags};
 
-use super::{Sqlite, StoreError, unavailable};
+use super::{Store, StoreError, unavailable};
 
-impl Sqlite {
-    /// Copies a consistent snapshot into a file, which must be empty or absent, and syncs it. A
-    /// running coordinator is not interrupted. Free pages are not copied.
+impl Store {
+    /// Copies a consistent snapshot of a SQLite store into an empty or absent file, and syncs it.
+    /// A running coordinator is not interrupted. Free pages are not copied.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] if there is no store at `from` or either file is unusable. The
     /// file at `to` is then not a valid copy.
-    pub fn copy(from: &Path, to: &Path) -> Result<(), StoreError> {
+    pub fn copy_sqlite(from: &Path, to: &Path) -> Result<(), StoreError> {
         let failed = |path: &Path, error: &dyn core::fmt::Display| {
             unavailable(&format_args!("{}: {error}", path.display()))
         };

@@ -5,8 +5,8 @@ use quorate_testkit::postgres::{database, query};
 
 use super::proxy::{self, Cut};
 use crate::store::{
-    Store as _,
-    postgres::{Postgres, Server},
+    Store,
+    postgres::{self, Server},
     sql::{Database as _, Purpose},
 };
 
@@ -14,7 +14,7 @@ use crate::store::{
 fn a_lost_connection_requires_a_restart_only_during_a_commit() {
     let Some(url) = database() else { return };
     let (proxy_url, cut) = proxy::start(&url);
-    let address = Postgres::address(&proxy_url, None).unwrap().pinned();
+    let address = postgres::address(&proxy_url, None).unwrap().pinned();
     let mut server = Server::connect(&address, 1).unwrap();
     let lose_next_reply = || *cut.lock() = Cut { after_replies: Some(0), ..Cut::default() };
 
@@ -35,16 +35,16 @@ fn a_lost_connection_requires_a_restart_only_during_a_commit() {
 #[tokio::test]
 async fn a_reopened_store_writes_nothing_until_a_restore_has_finished() {
     let Some(url) = database() else { return };
-    let first = Postgres::address(&url, None).unwrap().pinned();
-    let error = Postgres::open(&first.pinned()).unwrap_err().to_string();
+    let first = postgres::address(&url, None).unwrap().pinned();
+    let error = Store::open_postgres(&first.pinned()).unwrap_err().to_string();
     assert!(error.contains("the database is empty"), "{error}");
     assert_eq!(query(&url, "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'"), "0");
 
-    drop(Postgres::open(&first).unwrap());
+    drop(Store::open_postgres(&first).unwrap());
     query(&url, "ALTER TABLE coordinator DROP CONSTRAINT coordinator_pkey");
-    Postgres::open(&first.pinned()).unwrap_err();
+    Store::open_postgres(&first.pinned()).unwrap_err();
     assert_eq!(query(&url, "SELECT count(*) FROM coordinator"), "0");
 
     query(&url, "ALTER TABLE coordinator ADD PRIMARY KEY (number)");
-    Postgres::open(&first.pinned()).unwrap().probe().await.unwrap();
+    Store::open_postgres(&first.pinned()).unwrap().probe().await.unwrap();
 }

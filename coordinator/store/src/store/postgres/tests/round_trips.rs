@@ -14,7 +14,7 @@ use quorate_testkit::postgres::database;
 use crate::{
     state::Event,
     store::{
-        Decision, Judge, Judgement, Move, NewRequest, Postgres, Reach, RequestId, Store as _,
+        Decision, Judge, Judgement, Move, NewRequest, Reach, RequestId, Store, postgres,
         search::KeyFinder, sql::Database, steps::search::index,
     },
 };
@@ -51,7 +51,7 @@ fn approve(recipient: u8) -> Judge {
 #[tokio::test]
 async fn round_trips_do_not_grow_with_later_payments() {
     let Some(url) = database() else { return };
-    let store = Postgres::open(&Postgres::address(&url, None).unwrap()).unwrap();
+    let store = Store::open_postgres(&postgres::address(&url, None).unwrap()).unwrap();
     let submit = |number| store.submit(request(number), approve(number), Reach::Sign, 1);
     let round_trips = || store.runner.write(|db| Ok(db.round_trips()));
 
@@ -75,7 +75,7 @@ async fn round_trips_do_not_grow_with_later_payments() {
 async fn the_payment_index_reads_many_requests_in_each_round_trip() {
     const PAYMENTS: u8 = 100;
     let Some(url) = database() else { return };
-    let store = Postgres::open(&Postgres::address(&url, None).unwrap()).unwrap();
+    let store = Store::open_postgres(&postgres::address(&url, None).unwrap()).unwrap();
     let submit = |number| store.submit(request(number), approve(number), Reach::Sign, 1);
     try_join_all((0..PAYMENTS).map(submit)).await.unwrap();
 
