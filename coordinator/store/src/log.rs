@@ -1,8 +1,8 @@
 //! Logging under the coordinator's released targets.
 //!
 //! An event's target is `coordinator::` and its module path, whichever crate has the module: log
-//! lines and operators' filters contain these targets. A warning or an error that was released in
-//! another module names its target. The macros otherwise equal `tracing`'s.
+//! lines and operators' filters contain these targets. An event that was released in another module
+//! names its target. The macros otherwise equal `tracing`'s.
 
 const ROOT: &[u8] = b"coordinator";
 
@@ -52,6 +52,7 @@ macro_rules! log_target {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log_debug {
+    (target: $($event:tt)+) => { ::tracing::debug!(target: $($event)+) };
     ($($event:tt)+) => { ::tracing::debug!(target: $crate::log_target!(), $($event)+) };
 }
 
@@ -59,6 +60,7 @@ macro_rules! log_debug {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log_info {
+    (target: $($event:tt)+) => { ::tracing::info!(target: $($event)+) };
     ($($event:tt)+) => { ::tracing::info!(target: $crate::log_target!(), $($event)+) };
 }
 

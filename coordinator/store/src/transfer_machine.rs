@@ -94,8 +94,8 @@ pub mod closing_run;
 mod endings;
 pub mod node_refusals;
 mod payment_events;
-mod recall;
 mod record;
+mod relearning;
 mod reports;
 mod rounds;
 mod state;
@@ -111,11 +111,11 @@ pub use self::{
     closing::{
         CLOSING_GRACE_MS, Closing, ClosingDetail, ClosingObstacle, ClosingOutcome, UnknownReason,
     },
-    recall::RecalledAttempt,
     record::{
         LinkedRequest, TRANSFER_CLOSED, TransferProgress, TransferRecord, is_being_closed,
         is_ready, is_transaction_hash, kind_of, payload_of,
     },
+    relearning::RecalledAttempt,
     reports::NewReport,
     rounds::RoundSigning,
     state::Source,

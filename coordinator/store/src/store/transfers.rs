@@ -30,7 +30,7 @@ use super::{
         search::paid,
         transfers as steps,
         transfers::{
-            balances, catch_up, lists, quotes, recall,
+            balances, catch_up, lists, quotes, relearning,
             reports::{self, LeaseState},
         },
     },
@@ -357,7 +357,7 @@ impl TransferStore {
         now_ms: u64,
     ) -> Answer<'_, ()> {
         self.runner().write(move |db| {
-            recall::add_attempts(db, id, &attempts, started_ms, is_settled, now_ms)
+            relearning::add_attempts(db, id, &attempts, started_ms, is_settled, now_ms)
         })
     }
 
@@ -374,8 +374,10 @@ impl TransferStore {
         now_ms: u64,
     ) -> Answer<'_, Decided> {
         self.runner().write(move |db| match repetition {
-            Some(id) => recall::replace_repetition(db, id, &original, &amount_text, &judge, now_ms),
-            None => recall::insert_unrepeated(db, &original, &amount_text, &judge, now_ms),
+            Some(id) => {
+                relearning::replace_repetition(db, id, &original, &amount_text, &judge, now_ms)
+            }
+            None => relearning::insert_unrepeated(db, &original, &amount_text, &judge, now_ms),
         })
     }
 

@@ -45,12 +45,12 @@ mod acknowledgers;
 pub(super) mod announce;
 mod closing;
 mod feed;
-mod recall;
+mod relearning;
 mod reports;
 mod retries;
 mod rounds;
 
-pub(super) use self::{feed::TransferFeed, recall::RecallQueue};
+pub(super) use self::{feed::TransferFeed, relearning::RecallQueue};
 
 /// The shortest pause between evaluations of all ready transfers. They occupy the store's only
 /// writer, and a relayer or a node can cause them at will.

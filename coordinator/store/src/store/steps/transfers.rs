@@ -36,7 +36,7 @@ pub(in crate::store) mod catch_up;
 pub(in crate::store) mod closing;
 pub(in crate::store) mod lists;
 pub(in crate::store) mod quotes;
-pub(in crate::store) mod recall;
+pub(in crate::store) mod relearning;
 pub(in crate::store) mod reports;
 pub(super) mod stopping;
 mod writes;

@@ -14,7 +14,7 @@
 //! 2. **The outcome is stored before the announcement counts as done.**
 //! 3. **The nodes' records override the store**, which may have been restored from an older copy.
 //!    A transfer is therefore announced again at startup and whenever signing an attempt fails,
-//!    each time after a [recall](super::recall), which copies what the store lacks from the nodes.
+//!    each time after a [recall](super::relearning), which copies what the store lacks from the nodes.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -29,7 +29,7 @@ use quorate_coordinator_store::{
     },
 };
 
-use super::recall::RecallOutcome;
+use super::relearning::RecallOutcome;
 use crate::{
     clock,
     engine::{

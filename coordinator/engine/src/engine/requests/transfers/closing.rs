@@ -33,7 +33,7 @@ use quorate_proto::{
     v1::{self, Close, Failure, RequestState, RoundEvidence},
 };
 
-use super::{BACKGROUND_CALLS, recall::RecallOutcome, rounds::RequiredNodes};
+use super::{BACKGROUND_CALLS, relearning::RecallOutcome, rounds::RequiredNodes};
 use crate::{
     clock,
     engine::requests::Requests,

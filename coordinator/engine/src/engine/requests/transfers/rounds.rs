@@ -33,7 +33,7 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode},
 };
 
-use super::recall::histories::has_complete_history;
+use super::relearning::histories::has_complete_history;
 use crate::{
     clock,
     engine::requests::{Requests, refunds::NODE_TIMEOUT},

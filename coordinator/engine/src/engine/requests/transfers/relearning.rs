@@ -59,6 +59,8 @@ mod catch_up;
 mod copies;
 pub(super) mod histories;
 
+const LOG_TARGET: &str = "coordinator::engine::requests::transfers::recall";
+
 /// The time after the first node's connection for which the others may be about to connect.
 const CONNECT_TIME: Duration = Duration::from_secs(20);
 
@@ -320,7 +322,7 @@ impl Requests {
         let decided =
             self.transfers.adopt(row, amount, repetition, evaluator, clock::now_ms()).await?;
         if decided.changed {
-            log::warn!(request = %id, "relearnt a transfer from the nodes");
+            log::warn!(target: LOG_TARGET, request = %id, "relearnt a transfer from the nodes");
             self.schedule(&self.update_or_admit(decided.record));
             self.announce_again(id);
         }
@@ -369,7 +371,7 @@ impl Requests {
             if let Err(failure) = self.observe(&observation).await {
                 let request = transfer.request.id;
                 let reason = failure.message;
-                log::info!(%request, reason, "dropped a relearnt observation");
+                log::info!(target: LOG_TARGET, %request, reason, "dropped a relearnt observation");
             }
         }
     }

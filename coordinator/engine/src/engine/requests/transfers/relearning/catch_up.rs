@@ -30,6 +30,8 @@ use quorate_proto::{
 use super::{AnswerCount, RecallOutcome, still_relearning};
 use crate::{clock, engine::requests::Requests, links::Link, tasks::join_all};
 
+const LOG_TARGET: &str = "coordinator::engine::requests::transfers::recall::catch_up";
+
 /// Timeout for a node to send one page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A pass over an index ends after this many pages, or with the page that exceeds this time.
@@ -138,7 +140,7 @@ impl Requests {
         while self.links.get(node).is_some_and(|current| Arc::ptr_eq(&current, &link)) {
             if let Err(failure) = Box::pin(self.read_index(&link, &mut is_complete)).await {
                 let reason = failure.message;
-                log::debug!(node, reason, "failed to read a node's transfers; will retry");
+                log::debug!(target: LOG_TARGET, node, reason, "failed to read a node's transfers; will retry");
             }
 
             let is_urgent = !self.has_read_index(node) && !self.has_caught_up();
@@ -163,7 +165,7 @@ impl Requests {
             *is_complete &= page.is_complete;
 
             if !page.has_more && !self.has_read_index(node) {
-                log::info!(node, "caught up with a node's transfers");
+                log::info!(target: LOG_TARGET, node, "caught up with a node's transfers");
                 self.note_progress(node, IndexProgress::Read { is_complete: *is_complete });
             }
             if !page.has_more || started.elapsed() > PASS_TIME {
