@@ -29,7 +29,7 @@ use coordinator::state::Event;
 use coordinator::store::postgres::Address as Database;
 use coordinator::store::transfers::TransferStore;
 use coordinator::store::{
-    Case, Decision, Judge, Judgement, Move, NewRequest, Release, RequestId, Store, postgres,
+    Case, Decision, Judge, Judgement, Move, NewRequest, Release, RequestId, Store,
 };
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
@@ -75,7 +75,8 @@ struct PostgresBackend(Option<Database>);
 
 impl PostgresBackend {
     fn new() -> Self {
-        let address = |url: String| postgres::address(&url, None).expect("an address");
+        let address =
+            |url: String| coordinator::store::postgres::address(&url, None).expect("an address");
         Self(database().map(address))
     }
 }

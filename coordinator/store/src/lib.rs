@@ -23,6 +23,7 @@
 //! | never denying, cancelling or expiring it before it is closed | `transfer_machine/stopping.rs` |
 //! | when it may be closed | `transfer_machine/closing.rs` |
 //! | counting the nodes' answers | `transfer_machine/{closing_run,node_refusals,closing_answers}.rs` |
+//! | the stored form of a transfer | `store/transfers/encoding.rs` |
 //! | answering only after a durable commit | `store/runner.rs`, `store/writer.rs` |
 //! | quota reservations; refunds | `store/steps/reservations.rs`; `store/steps/refunds.rs` |
 //! | lists and search | `store/steps/pages.rs`, `store/steps/search/` |

@@ -156,6 +156,10 @@ impl Event {
         Self::Fail,
     ];
 
+    pub(crate) fn parse(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|event| event.as_str() == word)
+    }
+
     /// The name used in the event table.
     #[must_use]
     pub const fn as_str(self) -> &'static str {

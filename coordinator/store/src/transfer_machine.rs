@@ -3,7 +3,7 @@
 //! `apply` takes a [`TransferRecord`], a `TransferEvent` and the time. It returns the changed
 //! transfer with the `StoreWrite`s that store it, or a `TransitionError`, after which nothing is
 //! written. The store loads, applies and writes in one transaction. The engine verifies signatures
-//! and talks to the nodes. This module uses no database, clock or runtime.
+//! and talks to the nodes. This module uses no database, clock, runtime or stored encoding.
 //!
 //! A transfer is paid by *attempts*. All attempts of one *round* have the same conflict key (a
 //! nonce, coin or marker), so the chain confirms at most one. A *stopped* transfer accepts no more
@@ -18,8 +18,7 @@
 //! | ending | a request that approvers declare a round of a stopped transfer unpaid |
 //! | marker | a Solana account that only one payment can create |
 //! | quota holders | the nodes among which limits are divided |
-//! | recall | a comparison with the nodes' copies, since the store may have been restored |
-//! | relearnt | copied from the nodes by a recall |
+//! | relearning | copying what the store lacks from the nodes, since it may have been restored |
 //! | repetition | the initiator's new submission of a payment that the store has lost |
 //!
 //! # Invariants
@@ -55,9 +54,9 @@
 //! | `RequestChanged` | | none; its request, an attempt or a retry has changed |
 //! | `AttemptAdmitted` | `admission::check` passed | the round's conflict key |
 //! | `AttemptSigned` | | an earlier `blocked` report is outdated; logs the transaction hash |
-//! | `AttemptRecalled` | no other conflict key; not terminal | the round's conflict key, the ends of earlier rounds, and a lost signature |
-//! | `Recalled` | | the store has all attempts that the nodes have |
-//! | `RecalledUnasked` | | it awaits its repetition |
+//! | `AttemptRelearnt` | no other conflict key; not terminal | the round's conflict key, the ends of earlier rounds, and a lost signature |
+//! | `Relearnt` | | the store has all attempts that the nodes have |
+//! | `RelearntUnrepeated` | | it awaits its repetition |
 //! | `Repeated` | | it no longer does |
 //! | `Reported` | invariant 6; not terminal | the outcome on the chain |
 //! | `Observed` | the round's conflict key; not terminal | with enough observers, the round is unpaid |
@@ -94,6 +93,7 @@ pub mod closing_run;
 mod endings;
 pub mod node_refusals;
 mod payment_events;
+mod progress;
 mod record;
 mod relearning;
 mod reports;
@@ -109,22 +109,25 @@ pub use quorate_proto::states::{ReportOutcome, TransferState};
 
 pub use self::{
     closing::{
-        CLOSING_GRACE_MS, Closing, ClosingDetail, ClosingObstacle, ClosingOutcome, UnknownReason,
+        CLOSING_GRACE_MS, Closing, ClosingObstacle, ClosingOutcome, ClosingProof, UnknownReason,
     },
+    progress::{ReportOrigin, TransferProgress},
     record::{
-        LinkedRequest, TRANSFER_CLOSED, TransferProgress, TransferRecord, is_being_closed,
-        is_ready, is_transaction_hash, kind_of, payload_of,
+        LinkedRequest, TRANSFER_CLOSED, TransferRecord, is_being_closed, is_ready,
+        is_transaction_hash, kind_of, payload_of,
     },
-    relearning::RecalledAttempt,
+    relearning::RelearntAttempt,
     reports::NewReport,
     rounds::RoundSigning,
     state::Source,
 };
 pub(crate) use self::{
+    closing::{PublishedObstacle, Stop},
     closing_answers::non_signing_detail,
+    progress::{EndedBy, Round},
     reports::latest_report_ms,
     rounds::ObserverRules,
-    stopping::{RetryStop, stop_retry},
+    stopping::{RetryStop, reason_codes, stop_retry},
     text::describe_needs,
     transition::{LogEntry, StoreWrite, TransferEvent, Transition, TransitionError, apply},
 };

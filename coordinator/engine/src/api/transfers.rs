@@ -318,6 +318,7 @@ impl Calls {
             let commitments =
                 Box::pin(self.api.engine.requests.closing_commitments(&transfer)).await;
             let unknown_reason = transfer.unknown_reason().map_or("", UnknownReason::as_str);
+            let key_holder = transfer.closing.key_holder();
 
             Ok(TransferClosing {
                 unknown_reason: unknown_reason.to_owned(),
@@ -325,8 +326,8 @@ impl Calls {
                 round: transfer.round_in_question().into(),
                 transfer_id: transfer.request.status.request_id,
                 commitments,
-                key_holder: transfer.closing.detail.key_holder,
-                waivers: transfer.closing.waivers,
+                key_holder: key_holder.map(|id| id.as_bytes().to_vec().into()).unwrap_or_default(),
+                waivers: transfer.closing.non_signing_commitments,
             })
         })
     }

@@ -100,7 +100,7 @@ pub struct Requests {
     node_calls: transfers::NodeCallSlots,
     /// Bounds the forwarding of approvals, which resumes for all requests when a node connects.
     approval_calls: Semaphore,
-    recalls: transfers::RecallQueue,
+    relearning: transfers::RelearningQueue,
     /// Set when a node connects or the clock goes back, so that every outstanding closing is tried
     /// again.
     should_retry_closings: AtomicBool,
@@ -161,7 +161,7 @@ impl Requests {
             feed,
             node_calls: transfers::NodeCallSlots::new(),
             approval_calls: Semaphore::new(approval_times::BACKGROUND_REQUESTS),
-            recalls: transfers::RecallQueue::new(),
+            relearning: transfers::RelearningQueue::new(),
             should_retry_closings: AtomicBool::new(false),
             links: Arc::clone(&resources.links),
             signing: Arc::clone(&resources.signing),
@@ -191,7 +191,7 @@ impl Requests {
 
         for record in live {
             if kind_of(&record) == Some(PayloadKind::Transfer) {
-                requests.recalls.enqueue(TransferId::from_request(record.id));
+                requests.relearning.enqueue(TransferId::from_request(record.id));
             }
             requests.admit(record, None);
         }

@@ -10,7 +10,7 @@
 //! it. The *change counter* rises with every change of a transfer. A *quote* is a relayer's
 //! statement of an address's balance and current fee.
 //!
-//! A store that was restored from a backup may have *forgotten* transfers that the nodes have. If
+//! A store that was restored from a backup may have *lost* transfers that the nodes have. If
 //! an initiator submits such a payment again, the new request is its *repetition*.
 
 use std::{
@@ -38,10 +38,12 @@ use super::{
 use crate::{
     ids::{IdempotencyKey, TransferId},
     transfer_machine::{
-        ClosingOutcome, NewReport, ObserverRules, RecalledAttempt, TransferEvent, TransferRecord,
+        ClosingOutcome, NewReport, ObserverRules, RelearntAttempt, TransferEvent, TransferRecord,
         TransferState,
     },
 };
+
+pub(crate) mod encoding;
 
 /// The filter of a list of transfers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -346,12 +348,12 @@ impl TransferStore {
             .write(move |db| steps::on_event(db, id, TransferEvent::Announced, now_ms).map(drop))
     }
 
-    /// Adds the forgotten attempts that the nodes have for a transfer. `started_ms` is the
+    /// Adds the lost attempts that the nodes have for a transfer. `started_ms` is the
     /// coordinator's start, and `is_settled` says whether enough nodes have answered.
-    pub fn recall(
+    pub fn adopt_attempts(
         &self,
         id: TransferId,
-        attempts: Vec<RecalledAttempt>,
+        attempts: Vec<RelearntAttempt>,
         started_ms: u64,
         is_settled: bool,
         now_ms: u64,
@@ -361,11 +363,11 @@ impl TransferStore {
         })
     }
 
-    /// Like [`Self::submit`], for a forgotten transfer that the nodes have returned.
+    /// Like [`Self::submit`], for a lost transfer that the nodes have returned.
     ///
     /// The nodes sign only the original, so it takes the place of a repetition. Without one, it
-    /// gets no attempt until it is repeated, because its cancellation may be forgotten too.
-    pub fn adopt(
+    /// gets no attempt until it is repeated, because its cancellation may be lost too.
+    pub fn adopt_transfer(
         &self,
         original: NewRequest,
         amount_text: String,
@@ -388,8 +390,8 @@ impl TransferStore {
     }
 
     /// Returns the listed transfers that the store lacks, and those that lack a listed attempt.
-    pub fn forgotten(&self, listed: Vec<SignedIntent>) -> Answer<'_, Vec<SignedIntent>> {
-        self.runner().read(move |db| catch_up::forgotten(db, &listed))
+    pub fn missing_transfers(&self, listed: Vec<SignedIntent>) -> Answer<'_, Vec<SignedIntent>> {
+        self.runner().read(move |db| catch_up::missing_transfers(db, &listed))
     }
 
     /// Returns the entry of a node's list of transfers and attempts up to which this store has all.

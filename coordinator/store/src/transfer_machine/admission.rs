@@ -176,7 +176,6 @@ pub(crate) fn initial(request: &Record, amount_text: &str) -> (TransferState, Tr
     let progress = TransferProgress {
         amount_text: amount_text.to_owned(),
         expires_ms: request.expires_ms,
-        is_unannounced: true,
         ..TransferProgress::default()
     };
     (TransferState::Waiting, progress)
@@ -210,8 +209,7 @@ fn check_claim(
 
     // The claim must have the stored evidence for exactly the rounds that have ended.
     let round = transfer.round();
-    let ends = transfer.round_ends().map(|end| end.to_vec());
-    if !ends.eq(claim.ended.iter().map(RoundEnd::encode)) {
+    if !transfer.round_ends().map(|end| end.to_vec()).eq(claim.ended.iter().map(RoundEnd::encode)) {
         return Err(AdmissionRefusal::OtherEvidence { round });
     }
     if transfer.inclusion().is_some_and(|report| report.round != u32::from(round)) {

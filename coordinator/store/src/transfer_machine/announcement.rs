@@ -56,24 +56,31 @@ impl AnnouncementTally {
         if self.acknowledged.intersection(holders).count() >= majority_of(holders) {
             return Some(AnnouncementOutcome::Bound);
         }
+
         let is_permanent = |cause| matches!(cause, Cause::KeyTaken { .. } | Cause::TransferStopped);
-        self.refusals.rule_out_majority(is_permanent).then_some(AnnouncementOutcome::Refused)
+        if self.refusals.rule_out_majority(is_permanent) {
+            return Some(AnnouncementOutcome::Refused);
+        }
+        None
     }
 
     /// Returns the obstacle to closing if another request has the idempotency key. That request
     /// may have been paid, so this transfer must never become `void`.
     #[must_use]
     pub fn closing_obstacle(&self) -> Option<ClosingObstacle> {
-        self.refusals.rule_out_majority(is_key_taken).then(|| self.refusals.obstacle(None))
+        if !self.refusals.rule_out_majority(is_key_taken) {
+            return None;
+        }
+        Some(self.refusals.obstacle(None))
     }
 }
 
 impl Transition {
     pub(super) fn on_announced(&mut self) -> Result<(), TransitionError> {
-        if !self.transfer.progress.is_unannounced {
+        if self.transfer.progress.is_announced {
             return Ok(());
         }
-        self.transfer.progress.is_unannounced = false;
+        self.transfer.progress.is_announced = true;
         self.update_state()
     }
 }

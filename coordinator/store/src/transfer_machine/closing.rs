@@ -15,7 +15,7 @@ use prost::bytes::Bytes;
 use quorate_policy::payload::RoundEnd;
 use quorate_proto::v1;
 
-use super::{TransferRecord, TransferState, record::Round};
+use super::{TransferRecord, TransferState};
 use crate::{state::Event, store::RequestId};
 
 /// Time for which missing nodes may answer before a transfer becomes `unknown`, in milliseconds.
@@ -48,7 +48,7 @@ pub enum UnknownReason {
 }
 
 impl UnknownReason {
-    const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::ReportedUnpaid,
         Self::AttemptPayable,
         Self::Closing,
@@ -60,6 +60,10 @@ impl UnknownReason {
         Self::MembersChanged,
         Self::HistoryLost,
     ];
+
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|reason| reason.as_str() == name)
+    }
 
     /// Returns the name used in the store and in the API.
     #[must_use]
@@ -103,74 +107,73 @@ pub enum ClosingOutcome {
     /// Nodes cannot close a transfer that expired before their upgrade to closing commitments.
     /// Instead, all members of the key have given these verified commitments that they have signed
     /// nothing for it, and never will.
-    Waived(Vec<Bytes>),
+    NeverSigned(Vec<Bytes>),
     /// The transfer is not closed.
     Open(ClosingObstacle),
 }
 
-/// The progress of closing one transfer: a row of the table `transfer_closing`.
-#[derive(Clone, Debug, Default)]
+/// The stop of one transfer, and the progress of closing it.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Closing {
+    /// `None` while it accepts attempts, if it became final before it stopped, and if an earlier
+    /// release ended its request.
+    pub(crate) stop: Option<Stop>,
+    /// The time from which the nodes could be asked, Unix milliseconds.
+    pub(crate) since_ms: Option<u64>,
     /// The time at which the nodes are next asked, Unix milliseconds.
     pub due_ms: Option<u64>,
     /// The exponent of the back-off.
-    pub tries: u32,
-    pub detail: ClosingDetail,
-    /// The commitments of [`ClosingOutcome::Waived`].
-    pub waivers: Vec<Bytes>,
+    pub(crate) tries: u32,
+    /// `None` before the nodes have answered, and once it is closed.
+    pub(crate) obstacle: Option<PublishedObstacle>,
+    /// Whether the nodes are never asked again.
+    pub(crate) is_abandoned: bool,
+    /// The result of [`ClosingOutcome::Closed`].
+    pub proof: Option<ClosingProof>,
+    /// The result of [`ClosingOutcome::NeverSigned`].
+    pub non_signing_commitments: Vec<Bytes>,
 }
 
-/// The cause of a transfer's stop and the nodes' answers, as stored in the column `detail`.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct ClosingDetail {
-    /// The event that stopped the transfer. It is applied to the request once the transfer is void.
-    #[prost(string, tag = "1")]
-    pub(crate) event: String,
+/// The reason why a transfer accepts no more attempts.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Stop {
+    /// It is applied to the transfer's request once the transfer is void.
+    pub(crate) cause: Event,
     /// The request's reasons with their remedies, which can suggest a new payment.
-    #[prost(message, repeated, tag = "2")]
-    pub reasons: Vec<v1::Reason>,
-    /// The time from which the nodes could be asked, Unix milliseconds.
-    #[prost(uint64, tag = "3")]
-    pub since_ms: u64,
-    /// The commitments that closed it.
-    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub(crate) reasons: Vec<v1::Reason>,
+}
+
+/// An obstacle that callers are shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PublishedObstacle {
+    pub(crate) reason: UnknownReason,
+    /// Another request that has the idempotency key.
+    pub(crate) key_holder: Option<RequestId>,
+}
+
+/// The closing commitments of a quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClosingProof {
     pub commitments: Vec<Bytes>,
     /// Whether a commitment says that observers ended a round.
-    #[prost(bool, tag = "5")]
     pub(crate) is_observed: bool,
-    /// The published [`UnknownReason`]; empty before the nodes have answered, and once it is
-    /// closed.
-    #[prost(string, tag = "6")]
-    pub obstacle: String,
-    /// The id of another request that has the idempotency key; empty if none is known.
-    #[prost(bytes = "bytes", tag = "7")]
-    pub key_holder: Bytes,
-    /// Whether the nodes are never asked again.
-    #[prost(bool, tag = "8")]
-    pub(crate) is_abandoned: bool,
-    /// Whether it was closed on an ending.
-    #[prost(bool, tag = "9")]
+    /// Whether the nodes relied on an ending.
     pub(crate) is_ended_by_approvers: bool,
 }
 
-impl ClosingDetail {
-    pub(crate) fn stop_event(&self) -> Option<Event> {
-        Event::ALL.into_iter().find(|event| event.as_str() == self.event)
+impl Closing {
+    pub(super) fn stop_cause(&self) -> Option<Event> {
+        self.stop.as_ref().map(|stop| stop.cause)
     }
-}
 
-impl Round {
-    /// Returns the encoded proof that the round can never pay. A retry is no such proof.
-    fn evidence(&self) -> Option<Bytes> {
-        if self.has_ended_with_proof() {
-            return Some(self.end.clone());
-        }
+    pub(super) fn is_ended_by_approvers(&self) -> bool {
+        self.proof.as_ref().is_some_and(|proof| proof.is_ended_by_approvers)
+    }
 
-        // Observers can also prove it for the last round, or for one that a retry has ended.
-        if !self.is_unpaid || self.observations.is_empty() {
-            return None;
-        }
-        Some(RoundEnd::Observed(self.decoded_observations().collect()).encode().into())
+    /// Returns the other request that the nodes say has the transfer's idempotency key.
+    #[must_use]
+    pub fn key_holder(&self) -> Option<RequestId> {
+        self.obstacle?.key_holder
     }
 }
 
@@ -178,7 +181,7 @@ impl TransferRecord {
     /// Returns whether the nodes have committed never to sign it.
     #[must_use]
     pub const fn is_closed(&self) -> bool {
-        !self.closing.detail.commitments.is_empty() || self.progress.has_non_signing_commitments
+        self.closing.proof.is_some() || self.progress.has_non_signing_commitments
     }
 
     /// Returns whether the nodes are to be asked to close it.
@@ -187,7 +190,7 @@ impl TransferRecord {
     /// missed the attempt and one dishonest node could form a majority.
     #[must_use]
     pub fn needs_closing(&self) -> bool {
-        let is_finished = self.is_closed() || self.closing.detail.is_abandoned;
+        let is_finished = self.is_closed() || self.closing.is_abandoned;
         if self.accepts_attempts() || is_finished {
             return false;
         }
@@ -202,24 +205,23 @@ impl TransferRecord {
     /// Returns whether it was stopped by anything but its expiry.
     #[must_use]
     pub fn is_stopped_early(&self) -> bool {
-        self.closing.detail.stop_event().is_some_and(|event| event != Event::Expire)
+        self.closing.stop_cause().is_some_and(|cause| cause != Event::Expire)
     }
 
     /// Returns the encoded evidence for each round that can never pay.
     pub(crate) fn round_evidence(&self) -> BTreeMap<u8, Bytes> {
-        let rounds = (0..=u8::MAX).zip(&self.progress.rounds);
-        let proofs = rounds.filter_map(|(number, round)| Some((number, round.evidence()?)));
-        let endings = self.approved_endings();
-        let endings = endings.filter_map(|it| Some((it.round, it.as_round_end()?.encode().into())));
-        proofs.chain(endings).collect()
-    }
-
-    /// Returns the published reason why the nodes have not closed it.
-    #[must_use]
-    pub fn closing_obstacle(&self) -> Option<UnknownReason> {
-        UnknownReason::ALL
-            .into_iter()
-            .find(|reason| reason.as_str() == self.closing.detail.obstacle)
+        let mut evidence = BTreeMap::new();
+        for (number, round) in (0..=u8::MAX).zip(&self.progress.rounds) {
+            if let Some(proof) = round.proof() {
+                evidence.insert(number, proof);
+            }
+        }
+        for ending in self.approved_endings() {
+            if let Some(signed) = &ending.signed_retry {
+                evidence.insert(ending.round, RoundEnd::Retry(signed.clone()).encode().into());
+            }
+        }
+        evidence
     }
 
     /// Returns the reason for the state `unknown`; `None` in any other state.
@@ -234,7 +236,7 @@ impl TransferRecord {
         } else if self.has_payable_signature() {
             Some(UnknownReason::AttemptPayable)
         } else {
-            Some(self.closing_obstacle().unwrap_or(UnknownReason::Closing))
+            Some(self.closing.obstacle.map_or(UnknownReason::Closing, |obstacle| obstacle.reason))
         }
     }
 }

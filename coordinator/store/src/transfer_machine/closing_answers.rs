@@ -12,8 +12,8 @@ use prost::bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::{
-    CLOSING_GRACE_MS, Closing, ClosingObstacle, ClosingOutcome, StoreWrite, Transition,
-    TransitionError, UnknownReason,
+    CLOSING_GRACE_MS, Closing, ClosingObstacle, ClosingOutcome, ClosingProof, PublishedObstacle,
+    StoreWrite, Transition, TransitionError, UnknownReason,
 };
 
 /// The first and the longest pause between tries, in milliseconds.
@@ -29,17 +29,18 @@ pub(crate) fn non_signing_detail(commitments: &[Bytes]) -> Value {
 }
 
 impl Closing {
-    /// Returns the end of the time in which missing nodes may answer, Unix milliseconds.
-    const fn grace_end_ms(&self) -> u64 {
-        self.detail.since_ms.saturating_add(CLOSING_GRACE_MS)
+    /// Returns the end of the time in which missing nodes may answer, unless that has passed.
+    fn pending_grace_end_ms(&self, now_ms: u64) -> Option<u64> {
+        let end_ms = self.since_ms?.saturating_add(CLOSING_GRACE_MS);
+        if now_ms < end_ms { Some(end_ms) } else { None }
     }
 
     /// Schedules the next try. One falls on the end of the grace period, to publish its obstacle.
     fn back_off(&mut self, now_ms: u64) {
         let pause_ms = FIRST_PAUSE_MS.saturating_mul(BACK_OFF.saturating_pow(self.tries));
         let mut due_ms = now_ms.saturating_add(pause_ms.min(MAX_PAUSE_MS));
-        if now_ms < self.grace_end_ms() {
-            due_ms = due_ms.min(self.grace_end_ms());
+        if let Some(grace_end_ms) = self.pending_grace_end_ms(now_ms) {
+            due_ms = due_ms.min(grace_end_ms);
         }
 
         self.due_ms = Some(due_ms);
@@ -51,16 +52,14 @@ impl Transition {
     /// Updates the schedule of a stopped transfer. It is due at once if its closing has just become
     /// possible.
     pub(super) fn schedule_closing(&mut self) {
-        let transfer = &mut self.transfer;
-        let now_ms = self.now_ms;
-        let is_needed = transfer.needs_closing();
-        let closing = &mut transfer.closing;
+        let is_needed = self.transfer.needs_closing();
+        let closing = &mut self.transfer.closing;
         if !is_needed {
             closing.due_ms = None;
         } else if closing.due_ms.is_none() {
-            closing.due_ms = Some(now_ms);
+            closing.due_ms = Some(self.now_ms);
             closing.tries = 0;
-            closing.detail.since_ms = now_ms;
+            closing.since_ms = Some(self.now_ms);
         }
         self.writes.push(StoreWrite::Closing);
     }
@@ -79,20 +78,19 @@ impl Transition {
             ClosingOutcome::Closed { commitments, is_observed } => {
                 let nodes: Vec<u16> = commitments.keys().copied().collect();
                 self.log("transfer-committed", json!({ "nodes": nodes }));
-                self.transfer.closing.detail.commitments = commitments.into_values().collect();
-                self.transfer.closing.detail.is_observed = is_observed;
-                self.keep_endings();
+                let is_ended_by_approvers = self.keep_endings();
+                let commitments = commitments.into_values().collect();
+                self.transfer.closing.proof =
+                    Some(ClosingProof { commitments, is_observed, is_ended_by_approvers });
             }
-            ClosingOutcome::Waived(commitments) => {
+            ClosingOutcome::NeverSigned(commitments) => {
                 self.log("transfer-waived", non_signing_detail(&commitments));
                 self.transfer.progress.has_non_signing_commitments = true;
-                self.transfer.closing.waivers = commitments;
+                self.transfer.closing.non_signing_commitments = commitments;
             }
         }
 
-        let detail = &mut self.transfer.closing.detail;
-        detail.obstacle = String::new();
-        detail.key_holder = Bytes::new();
+        self.transfer.closing.obstacle = None;
         self.update_state()
     }
 
@@ -111,7 +109,7 @@ impl Transition {
         // - Another request has the idempotency key. Nodes eventually forget that request, and
         //   would then close this transfer although its payment may have been made.
         // - The nodes have lost their history, which does not return.
-        closing.detail.is_abandoned =
+        closing.is_abandoned =
             is_conclusive && matches!(reason, UnknownReason::KeyTaken | UnknownReason::HistoryLost);
         closing.back_off(now_ms);
 
@@ -119,20 +117,16 @@ impl Transition {
             // Nodes that have lost their history contradict nothing.
             is_conclusive && reason != UnknownReason::HistoryLost
         } else {
-            is_conclusive || now_ms >= closing.grace_end_ms()
+            is_conclusive || closing.pending_grace_end_ms(now_ms).is_none()
         };
 
-        let key_holder =
-            key_holder.map(|id| Bytes::copy_from_slice(id.as_bytes())).unwrap_or_default();
-        let detail = &mut closing.detail;
-        let is_unchanged = detail.obstacle == reason.as_str() && detail.key_holder == key_holder;
-        if !is_published || is_unchanged {
+        let published = Some(PublishedObstacle { reason, key_holder });
+        if !is_published || closing.obstacle == published {
             self.schedule_closing();
             return Ok(());
         }
 
-        detail.obstacle = reason.as_str().to_owned();
-        detail.key_holder = key_holder;
+        closing.obstacle = published;
         self.update_state()
     }
 }

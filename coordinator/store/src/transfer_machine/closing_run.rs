@@ -170,7 +170,7 @@ impl ClosingRun {
     pub fn finish_fallback(mut self, answer: NonSigningOutcome) -> ClosingOutcome {
         match answer {
             NonSigningOutcome::Committed(commitments) => {
-                return ClosingOutcome::Waived(commitments);
+                return ClosingOutcome::NeverSigned(commitments);
             }
             // These refusals are news only if the store knows of no attempt that may be signed.
             // Otherwise the share may be from a round that observers have since proven unpaid.

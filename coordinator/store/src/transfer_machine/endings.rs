@@ -4,23 +4,17 @@
 //! is stored like a retry. It counts as proof only while it is open and approved, because the nodes
 //! verify it again when they close the transfer.
 
-use quorate_policy::{
-    intent::SignedIntent,
-    payload::{Payload, RoundEnd, round_id},
-};
+use quorate_policy::payload::{Payload, round_id};
 
-use super::{LinkedRequest, TransferRecord, Transition, is_ready, payload_of};
+use super::{LinkedRequest, TransferRecord, Transition, is_ready};
 use crate::store::RequestId;
 
 impl LinkedRequest {
     /// Returns whether it is an ending that was open when it was loaded.
     pub(super) fn is_ending(&self) -> bool {
-        matches!(payload_of(&self.signed_retry), Some(Payload::Retry(retry)) if retry.is_ending)
-    }
-
-    /// Returns an ending as the evidence for its round.
-    pub(super) fn as_round_end(&self) -> Option<RoundEnd> {
-        SignedIntent::decode(&self.signed_retry).ok().map(RoundEnd::Retry)
+        let Some(signed) = &self.signed_retry else { return false };
+        let payload = Payload::decode(&signed.intent().raw_tx);
+        matches!(payload, Ok(Some(Payload::Retry(retry))) if retry.is_ending)
     }
 }
 
@@ -39,26 +33,27 @@ impl TransferRecord {
     /// and for an ending the first that may have paid.
     #[must_use]
     pub fn round_in_question(&self) -> u8 {
-        let first_payable = self.payable().map(|attempt| attempt.round).min();
-        first_payable.filter(|_| !self.accepts_attempts()).unwrap_or_else(|| self.round())
+        if self.accepts_attempts() {
+            return self.round();
+        }
+        self.payable().map(|attempt| attempt.round).min().unwrap_or_else(|| self.round())
     }
 
     /// Returns whether a round's conflict key is a marker, whose absence shows nothing. Such a round
     /// has its own id as its key.
     pub(super) fn has_marker(&self, round: u8) -> bool {
-        let id = round_id(self.id().as_bytes(), round);
-        self.round_at(round).is_some_and(|round| round.conflict_key == id[..])
+        self.conflict_key(round) == Some(round_id(self.id().as_bytes(), round))
     }
 }
 
 impl Transition {
     /// Keeps the effect of the endings on which the nodes have closed the transfer, since their
-    /// requests now end.
-    pub(super) fn keep_endings(&mut self) {
+    /// requests now end. Returns whether there are any.
+    pub(super) fn keep_endings(&mut self) -> bool {
         let rounds: Vec<u8> = self.transfer.approved_endings().map(|ending| ending.round).collect();
-        for round in rounds {
-            self.transfer.update_round(round, |round| round.is_unpaid = true);
-            self.transfer.closing.detail.is_ended_by_approvers = true;
+        for round in &rounds {
+            self.transfer.update_round(*round, |round| round.is_unpaid = true);
         }
+        !rounds.is_empty()
     }
 }

@@ -2,10 +2,8 @@
 //! at the time.
 //!
 //! An attempt is *released* once its signature is stored. A *retry* is a request to try an unpaid
-//! transfer again, and needs approvals of its own. `obstacle()` is the status of whichever of the
-//! two requests holds the transfer up.
+//! transfer again, and needs approvals of its own.
 
-use prost::bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::{Source, TransferRecord, TransferState, Transition, UnknownReason};
@@ -32,21 +30,19 @@ impl Transition {
 
     /// Logs that the transfer or a retry has begun to wait for approvals.
     fn log_missing_approvals(&mut self, before: TransferState) {
-        let transfer = &mut self.transfer;
-        let state = transfer.state;
-        let groups = transfer.missing_approvals();
+        let groups = self.transfer.missing_approvals();
         // A transfer that is in a block needs no approval for another attempt.
-        let awaited = if groups.is_empty() || state == TransferState::Included {
-            Bytes::new()
-        } else {
-            transfer.obstacle().request_id.clone()
-        };
+        if groups.is_empty() || self.transfer.state == TransferState::Included {
+            self.transfer.progress.awaiting_approval = None;
+            return;
+        }
 
         // The awaited request is stored, so that each wait is logged once.
-        let logged = core::mem::replace(&mut transfer.progress.awaiting_approval, awaited.clone());
-        if !awaited.is_empty() && awaited != logged {
-            let is_retry = awaited != transfer.request.status.request_id;
-            let retry = if is_retry { Some(hex::encode(&awaited)) } else { None };
+        let retry = self.transfer.blocking_retry().map(|retry| retry.id);
+        let awaited = retry.unwrap_or(self.transfer.request.id);
+        let logged = self.transfer.progress.awaiting_approval.replace(awaited);
+        if logged != Some(awaited) {
+            let retry = retry.map(|id| hex::encode(id.as_bytes()));
             let extra = json!({ "groups": groups, "retry": retry });
             self.log("payment-needs-approval", detail_with(&self.transfer, before, extra));
         }

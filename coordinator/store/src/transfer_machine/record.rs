@@ -9,19 +9,17 @@
 //! `TransferState`. The request of a transfer or retry stays `Announced` while it is in use, even
 //! once it is approved.
 //!
-//! An *observation* is an observer's signed statement that a round can never pay. A transfer or
-//! attempt is *relearnt* if a restored store has copied it from the nodes. An attempt is *possibly
-//! signed* from the start of its signing until the nodes have committed that they released no
-//! share.
+//! An attempt is *possibly signed* from the start of its signing until the nodes have committed
+//! that they released no share.
 
-use prost::{Message as _, bytes::Bytes};
+use prost::bytes::Bytes;
 use quorate_policy::{
     intent::SignedIntent,
-    payload::{Payload, PayloadKind, SignedObservation, TransferIntent},
+    payload::{Payload, PayloadKind, TransferIntent},
 };
-use quorate_proto::v1::{self, ReceivedAmount, RequestState};
+use quorate_proto::v1::{self, RequestState};
 
-use super::{Closing, ReportOutcome, TransferState};
+use super::{Closing, ReportOutcome, Round, TransferProgress, TransferState};
 use crate::{
     ids::TransferId,
     state::State,
@@ -60,93 +58,6 @@ pub fn is_being_closed(request: &Record) -> bool {
         && kind_of(request) == Some(PayloadKind::Transfer)
 }
 
-/// One round of a transfer.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct Round {
-    /// The conflict key of its attempts; empty before the first.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub conflict_key: Bytes,
-    /// The encoded evidence that permits the next round; empty while this one is current.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub end: Bytes,
-    /// The request id of the retry in `end`, if it is one.
-    #[prost(bytes = "bytes", tag = "3")]
-    pub retry: Bytes,
-    /// Encoded observations, one for each observer.
-    #[prost(bytes = "bytes", repeated, tag = "4")]
-    pub(crate) observations: Vec<Bytes>,
-    /// Whether observations, non-signing commitments or an ending show that it can never pay.
-    #[prost(bool, tag = "5")]
-    pub(crate) is_unpaid: bool,
-    /// Whether the nodes may have signed an attempt whose signature a restore has lost.
-    #[prost(bool, tag = "6")]
-    pub(crate) has_lost_signature: bool,
-    /// Whether it has an attempt that was relearnt from a node, which may not have been a signer.
-    #[prost(bool, tag = "7")]
-    pub(crate) is_recalled: bool,
-}
-
-impl Round {
-    /// Returns whether `end` proves that it can never pay. A retry ends it without proof.
-    pub(super) const fn has_ended_with_proof(&self) -> bool {
-        !self.end.is_empty() && self.retry.is_empty()
-    }
-
-    pub(super) fn decoded_observations(&self) -> impl Iterator<Item = SignedObservation> {
-        self.observations.iter().filter_map(|bytes| SignedObservation::decode(bytes).ok())
-    }
-}
-
-/// The column `progress`: the facts about a transfer that no query filters on.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct TransferProgress {
-    /// The amount as it is shown to people.
-    #[prost(string, tag = "1")]
-    pub amount_text: String,
-    /// The expiry under the policy's rules, Unix milliseconds.
-    #[prost(uint64, tag = "2")]
-    pub expires_ms: u64,
-    #[prost(message, repeated, tag = "3")]
-    pub rounds: Vec<Round>,
-    /// The relayer's latest report.
-    #[prost(message, optional, tag = "4")]
-    pub report: Option<v1::ChainReport>,
-    #[prost(string, tag = "5")]
-    pub reported_by: String,
-    /// The issue time of the latest report by the relayer's clock, Unix milliseconds.
-    #[prost(uint64, tag = "6")]
-    pub reported_ms: u64,
-    /// The latest report other than `blocked`, which says nothing about the chain.
-    #[prost(message, optional, tag = "7")]
-    pub(crate) chain_state: Option<v1::ChainReport>,
-    /// The request whose missing approvals were last logged; empty if none are missing.
-    #[prost(bytes = "bytes", tag = "8")]
-    pub(crate) awaiting_approval: Bytes,
-    /// Whether all members of the key have committed never to sign the transfer.
-    #[prost(bool, tag = "9")]
-    pub(crate) has_non_signing_commitments: bool,
-    // Earlier releases use tag 10.
-    /// The number of its `transfer-report` events.
-    #[prost(uint32, tag = "11")]
-    pub(crate) report_events: u32,
-    /// The number of its `payment-sent` and `payment-unknown` events that reports caused.
-    #[prost(uint32, tag = "12")]
-    pub(crate) reported_payment_events: u32,
-    /// Whether a majority of quota holders has yet to bind its idempotency key.
-    #[prost(bool, tag = "13")]
-    pub is_unannounced: bool,
-    /// The amount that the recipient of a final transfer got, if it differs from the amount sent.
-    #[prost(message, optional, tag = "14")]
-    pub received: Option<ReceivedAmount>,
-    /// The start of the last coordinator that has compared it with the nodes' records, in Unix
-    /// milliseconds.
-    #[prost(uint64, tag = "15")]
-    pub(crate) recalled_ms: u64,
-    /// Whether it was relearnt from the nodes, and its initiator has not submitted it since.
-    #[prost(bool, tag = "16")]
-    pub(crate) is_unrepeated: bool,
-}
-
 /// An attempt or a retry of a transfer.
 #[derive(Clone, Debug)]
 pub struct LinkedRequest {
@@ -161,16 +72,14 @@ pub struct LinkedRequest {
     pub(crate) intent_bytes: usize,
     /// Its status, without approvals. Only a poll reads the signed intent.
     pub status: v1::RequestStatus,
-    /// The signed intent of a retry that has not ended; otherwise empty.
-    pub(crate) signed_retry: Bytes,
+    /// The signed intent of a retry that had not ended when it was loaded.
+    pub(crate) signed_retry: Option<SignedIntent>,
 }
 
 /// A stored transfer.
 #[derive(Clone, Debug)]
 pub struct TransferRecord {
-    /// Its request.
     pub request: Record,
-    /// Its state.
     pub state: TransferState,
     pub signed: SignedIntent,
     pub payment: TransferIntent,
@@ -205,19 +114,21 @@ impl TransferRecord {
 
     /// Returns the encoded evidence that ended each earlier round.
     pub fn round_ends(&self) -> impl Iterator<Item = &Bytes> {
-        self.progress.rounds.iter().map(|round| &round.end).take_while(|end| !end.is_empty())
+        self.progress.rounds.iter().map_while(Round::evidence)
     }
 
     pub(crate) fn round_at(&self, round: u8) -> Option<&Round> {
         self.progress.rounds.get(usize::from(round))
     }
 
+    pub(super) fn conflict_key(&self, round: u8) -> Option<[u8; 32]> {
+        self.round_at(round)?.conflict_key
+    }
+
     /// Returns whether an attempt has fixed another conflict key for a round.
     #[must_use]
-    pub fn has_other_conflict_key(&self, round: u8, conflict_key: &[u8]) -> bool {
-        self.round_at(round).is_some_and(|round| {
-            !round.conflict_key.is_empty() && round.conflict_key != conflict_key
-        })
+    pub fn has_other_conflict_key(&self, round: u8, conflict_key: &[u8; 32]) -> bool {
+        self.conflict_key(round).is_some_and(|fixed| fixed != *conflict_key)
     }
 
     /// Changes a round, which is created if it is new.
@@ -232,8 +143,7 @@ impl TransferRecord {
     /// Returns whether further attempts may be signed, now or later.
     #[must_use]
     pub fn accepts_attempts(&self) -> bool {
-        let is_stopped = !self.closing.detail.event.is_empty();
-        self.request.state == State::Announced && !is_stopped
+        self.request.state == State::Announced && self.closing.stop.is_none()
     }
 
     /// Returns the attempts for which a node may have released a share.
@@ -267,7 +177,7 @@ impl TransferRecord {
 
     /// Returns the relayer's account of the chain. Of an earlier round, only a payment counts.
     pub(crate) fn chain_outcome(&self) -> Option<ReportOutcome> {
-        let report = self.progress.chain_state.as_ref()?;
+        let report = self.progress.chain_report.as_ref()?;
         let is_current = report.round == u32::from(self.round());
         let outcome = ReportOutcome::parse(&report.outcome)?;
         if is_current || outcome.is_paid() { Some(outcome) } else { None }
@@ -276,7 +186,7 @@ impl TransferRecord {
     /// Returns the report on the included attempt.
     pub(crate) fn inclusion(&self) -> Option<&v1::ChainReport> {
         let is_paid = self.chain_outcome().is_some_and(ReportOutcome::is_paid);
-        if is_paid { self.progress.chain_state.as_ref() } else { None }
+        if is_paid { self.progress.chain_report.as_ref() } else { None }
     }
 
     /// Returns the hash of the attempt in a block, paid or reverted, or else of the latest signed
@@ -287,12 +197,15 @@ impl TransferRecord {
             return Some(&report.transaction_hash);
         }
 
-        let is_unpaid = self.chain_outcome() == Some(ReportOutcome::Unpaid);
-        let reported = self.progress.chain_state.as_ref().filter(|_| is_unpaid);
-        let mut hashes = self.attempts.iter().filter_map(|it| it.transaction_hash.as_deref());
-        let reverted =
-            hashes.clone().find(|hash| reported.is_some_and(|it| it.transaction_hash == *hash));
-        reverted.or_else(|| hashes.next_back())
+        let mut hashes =
+            self.attempts.iter().filter_map(|attempt| attempt.transaction_hash.as_deref());
+        if self.chain_outcome() == Some(ReportOutcome::Unpaid)
+            && let Some(report) = &self.progress.chain_report
+            && hashes.clone().any(|hash| hash == report.transaction_hash)
+        {
+            return Some(&report.transaction_hash);
+        }
+        hashes.next_back()
     }
 
     /// Returns the hash of the cancellation that the relayer reports in place of the payment.
@@ -302,9 +215,9 @@ impl TransferRecord {
 
     /// Returns the retries that ended earlier rounds. Every later attempt needs their approvals.
     pub(crate) fn used_retries(&self) -> impl Iterator<Item = &LinkedRequest> {
-        self.retries.iter().filter(|retry| {
-            self.round_at(retry.round).is_some_and(|round| round.retry == retry.id.as_bytes()[..])
-        })
+        self.retries
+            .iter()
+            .filter(|retry| self.round_at(retry.round).and_then(Round::retry) == Some(retry.id))
     }
 
     /// Returns the retry of a round that has not ended, approved or not.
@@ -315,29 +228,32 @@ impl TransferRecord {
     /// Returns the retry that waits for approvals or for another condition of the policy.
     #[must_use]
     pub fn waiting_retry(&self) -> Option<&LinkedRequest> {
-        let mut retries = self.retries.iter();
-        retries.find(|retry| retry.state == State::Announced && !is_ready(&retry.status))
+        self.retries
+            .iter()
+            .find(|retry| retry.state == State::Announced && !is_ready(&retry.status))
     }
 
-    /// Returns the status of the request that holds the transfer up: its own, or else that of a retry
-    /// or an ending.
-    #[must_use]
-    pub fn obstacle(&self) -> &v1::RequestStatus {
-        let is_own_ready = is_ready(&self.request.status);
-        if let Some(waiting) = self.waiting_retry().filter(|it| is_own_ready || it.is_ending()) {
-            return &waiting.status;
-        }
-        if !is_own_ready {
-            return &self.request.status;
+    /// Returns the retry or ending that holds the transfer up, unless its own request does.
+    pub(super) fn blocking_retry(&self) -> Option<&LinkedRequest> {
+        let waiting = self.waiting_retry();
+        if !is_ready(&self.request.status) {
+            // A stopped transfer is never ready, and only an ending can still move it on.
+            return waiting.filter(|retry| retry.is_ending());
         }
 
         // Later attempts need the approvals of earlier retries, so one that has ended blocks them.
-        let ended = self.used_retries().find(|retry| retry.state.is_final());
-        ended.map_or(&self.request.status, |retry| &retry.status)
+        waiting.or_else(|| self.used_retries().find(|retry| retry.state.is_final()))
     }
 
-    /// Returns whether the transfer and its retries meet every condition of the policy. A relearnt
-    /// transfer must also have been submitted again.
+    /// Returns the status of the request that holds the transfer up: a retry's, an ending's, or else
+    /// its own.
+    #[must_use]
+    pub fn blocking_status(&self) -> &v1::RequestStatus {
+        self.blocking_retry().map_or(&self.request.status, |retry| &retry.status)
+    }
+
+    /// Returns whether the transfer and its retries meet every condition of the policy. One that was
+    /// relearnt from the nodes must also have been submitted again.
     pub(crate) fn is_allowed(&self) -> bool {
         !self.awaits_repetition()
             && is_ready(&self.request.status)
@@ -349,16 +265,6 @@ impl TransferRecord {
     pub fn may_attempt(&self) -> bool {
         use TransferState::{Approved, Sent, Signed};
         self.is_allowed() && matches!(self.state, Approved | Signed | Sent)
-    }
-
-    /// Returns an upper estimate of the size of its status, in bytes.
-    #[must_use]
-    pub fn size(&self) -> usize {
-        /// The fields that are not stored, such as texts and the explorer link.
-        const DERIVED: usize = 2_048;
-        let links = self.attempts.iter().chain(&self.retries).map(|link| link.status.encoded_len());
-        let own = [DERIVED, self.request.status.encoded_len(), self.progress.encoded_len()];
-        links.chain(own).fold(0, usize::saturating_add)
     }
 }
 

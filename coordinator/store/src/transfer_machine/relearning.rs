@@ -2,27 +2,25 @@
 //!
 //! A store that was restored from a backup may lack an attempt that has paid. The coordinator
 //! cannot tell a restore from a restart, so it compares transfers that predate its start with the
-//! nodes' copies. That comparison is a *recall*. In this file, `started_ms` is the time of that
-//! start.
+//! nodes' copies, and *relearns* what it lacks. In this file, `started_ms` is the time of that start.
 //!
 //! An *attempt* is the relayer's request to sign a transaction. Those of one *round* share a
 //! *conflict key*, such as a nonce, so that at most one pays.
 //!
 //! Nodes return no signature. A round in which they may have signed therefore has a *lost
 //! signature*: the round counts as signed, and the relayer finds its transaction on the chain.
-//! A recalled round without one is *in question*, because a signer may still answer a later recall.
+//! A relearnt round without one is *in question*, because a signer may still answer later.
 //!
 //! The store may also have lost a whole transfer, and with it a cancellation. Such a transfer gets
 //! no new attempt until its initiator submits the payment again, which is its *repetition*.
 
-use prost::bytes::Bytes;
 use quorate_policy::{
     approval::Decision,
     payload::{Claim, RoundEnd},
 };
 use serde_json::json;
 
-use super::{LinkedRequest, StoreWrite, TransferRecord, Transition, TransitionError};
+use super::{EndedBy, LinkedRequest, StoreWrite, TransferRecord, Transition, TransitionError};
 use crate::{
     state::{Event, State},
     store::{NewRequest, RequestId},
@@ -30,7 +28,7 @@ use crate::{
 
 /// An authentic attempt that a node has returned for a transfer.
 #[derive(Clone, Debug)]
-pub struct RecalledAttempt {
+pub struct RelearntAttempt {
     pub request: NewRequest,
     /// The part of the attempt that names the transfer, its conflict key and its earlier rounds.
     pub claim: Claim,
@@ -39,11 +37,12 @@ pub struct RecalledAttempt {
 }
 
 impl TransferRecord {
-    /// Returns whether the transfer predates the coordinator's start and has not been recalled
+    /// Returns whether the transfer predates the coordinator's start and has not been relearnt
     /// since. Its relayer must then make no attempt, because an earlier one may have paid.
     #[must_use]
-    pub fn needs_recall(&self, started_ms: u64) -> bool {
-        self.request.status.created_ms.max(self.progress.recalled_ms) < started_ms
+    pub fn needs_relearning(&self, started_ms: u64) -> bool {
+        self.request.status.created_ms < started_ms
+            && self.progress.relearnt_ms.is_none_or(|relearnt_ms| relearnt_ms < started_ms)
     }
 
     /// Returns whether the nodes may have signed an attempt without this store's knowledge.
@@ -51,10 +50,10 @@ impl TransferRecord {
     pub fn may_lack_signature(&self, attempt: RequestId, started_ms: u64) -> bool {
         let Some(known) = self.attempt(attempt) else { return true };
 
-        // Recalled attempts are stored as failed, so that proves nothing in a round in question.
+        // Relearnt attempts are stored as failed, so that proves nothing in a round in question.
         let is_round_in_question = self
             .round_at(known.round)
-            .is_some_and(|round| round.is_recalled && !round.has_lost_signature);
+            .is_some_and(|round| round.is_relearnt && !round.has_lost_signature);
         if known.state == State::Failed && is_round_in_question {
             return true;
         }
@@ -71,18 +70,18 @@ impl TransferRecord {
         self.progress.is_unrepeated && self.accepts_attempts()
     }
 
-    /// Returns whether a forgotten transfer with the same idempotency key may take this one's
-    /// place. That requires that this one has no attempt, is not closed, and is *unannounced*: no
-    /// majority of the nodes has bound the key to it.
+    /// Returns whether a lost transfer with the same idempotency key may take this one's
+    /// place. That requires that this one has no attempt, is not closed, and that no majority of
+    /// the nodes has bound the key to it.
     #[must_use]
     pub const fn is_replaceable(&self) -> bool {
-        self.progress.is_unannounced && self.attempts.is_empty() && !self.is_closed()
+        !self.progress.is_announced && self.attempts.is_empty() && !self.is_closed()
     }
 
     /// Returns whether its initiator has cancelled it, or an approver has rejected it.
     pub(crate) fn is_withdrawn(&self) -> bool {
         let mut votes = self.request.status.approvals.iter();
-        self.closing.detail.stop_event() == Some(Event::Cancel)
+        self.closing.stop_cause() == Some(Event::Cancel)
             || votes.any(|vote| vote.decision == Decision::Reject.as_str())
     }
 
@@ -108,12 +107,12 @@ impl TransferRecord {
 }
 
 impl Transition {
-    /// Records the rounds, the conflict key and any lost signature that a recalled attempt shows.
-    pub(super) fn on_attempt_recalled(
+    /// Records the rounds, the conflict key and any lost signature that a relearnt attempt shows.
+    pub(super) fn on_attempt_relearnt(
         &mut self,
-        attempt: &RecalledAttempt,
+        attempt: &RelearntAttempt,
     ) -> Result<(), TransitionError> {
-        let RecalledAttempt { request, claim, may_be_signed } = attempt;
+        let RelearntAttempt { request, claim, may_be_signed } = attempt;
         if self.transfer.state.is_terminal() {
             return Err(TransitionError::Ended);
         }
@@ -125,7 +124,7 @@ impl Transition {
         // round in question, so that `may_lack_signature` still admits a signer's later answer.
         let is_known = self.transfer.attempt(request.id).is_some();
         if is_known && !may_be_signed {
-            self.transfer.update_round(claim.round(), |round| round.is_recalled = true);
+            self.transfer.update_round(claim.round(), |round| round.is_relearnt = true);
             self.writes.push(StoreWrite::Progress);
             return Ok(());
         }
@@ -142,7 +141,7 @@ impl Transition {
 
         self.end_rounds_before(claim);
         self.transfer.update_round(claim.round(), |round| {
-            round.is_recalled = true;
+            round.is_relearnt = true;
             round.has_lost_signature |= may_be_signed;
         });
         self.fix_conflict_key(claim);
@@ -157,17 +156,12 @@ impl Transition {
     fn end_rounds_before(&mut self, claim: &Claim) {
         let current = usize::from(self.transfer.round());
         for (number, end) in (0..).zip(&claim.ended).skip(current) {
-            self.transfer.update_round(number, |round| {
-                round.end = end.encode().into();
-                if let RoundEnd::Retry(retry) = end {
-                    round.retry = Bytes::copy_from_slice(&retry.digest());
-                }
-            });
+            self.transfer.update_round(number, |round| round.ended_by = Some(EndedBy::new(end)));
         }
     }
 
     /// Makes a transfer that was stored from a node's copy wait for its repetition.
-    pub(super) fn on_recalled_unasked(&mut self) -> Result<(), TransitionError> {
+    pub(super) fn on_relearnt_unrepeated(&mut self) -> Result<(), TransitionError> {
         self.transfer.progress.is_unrepeated = true;
         self.update_state()
     }
@@ -181,9 +175,9 @@ impl Transition {
         self.update_state()
     }
 
-    /// Ends a recall. `started_ms` is zero if too few nodes answered, so that it remains due.
-    pub(super) fn on_recalled(&mut self, started_ms: u64) -> Result<(), TransitionError> {
-        self.transfer.progress.recalled_ms = started_ms.max(self.transfer.progress.recalled_ms);
+    /// Records that the nodes' attempts are stored. Without `started_ms`, relearning remains due.
+    pub(super) fn on_relearnt(&mut self, started_ms: Option<u64>) -> Result<(), TransitionError> {
+        self.transfer.progress.relearnt_ms = started_ms.max(self.transfer.progress.relearnt_ms);
         self.update_state()
     }
 }

@@ -14,8 +14,8 @@ use quorate_proto::v1::{self, Quote, ReceivedAmount, UnpaidRound};
 use serde_json::json;
 
 use super::{
-    LinkedRequest, ReportOutcome, StoreWrite, TransferRecord, Transition, TransitionError,
-    payment_events::MAX_REPORTED,
+    LinkedRequest, ReportOrigin, ReportOutcome, StoreWrite, TransferRecord, Transition,
+    TransitionError, payment_events::MAX_REPORTED,
 };
 
 /// Returns the latest date with which a report is accepted now. A stored date beyond it comes from
@@ -35,9 +35,7 @@ pub struct NewReport {
     pub issued_ms: u64,
     /// The state of transfers on their chain.
     pub transfers: Vec<v1::ChainReport>,
-    /// Balances.
     pub balances: Vec<v1::Balance>,
-    /// Quotes.
     pub quotes: Vec<Quote>,
     /// The amounts that recipients got, where they differ from the amounts sent.
     pub received: Vec<ReceivedAmount>,
@@ -66,10 +64,10 @@ impl NewReport {
         let Some(round) = transfer.round_at(number) else { return false };
 
         match self.unpaid.iter().find(|unpaid| unpaid.transfer_id == entry.transfer_id) {
-            Some(named) => named.conflict_key == round.conflict_key,
+            Some(named) => round.conflict_key.is_some_and(|key| named.conflict_key == key[..]),
             // An entry that names no key means the round's, unless a restored store has
             // copied that key from the nodes, and the relayer may have chosen another.
-            None => !round.is_recalled,
+            None => !round.is_relearnt,
         }
     }
 }
@@ -106,9 +104,11 @@ impl Transition {
             return Err(TransitionError::OtherRound);
         }
 
-        self.transfer.progress.reported_ms = report.issued_ms;
         if is_repeat {
             // Its time still counts: a report issued between the two must not replace this one.
+            if let Some(origin) = &mut self.transfer.progress.report_origin {
+                origin.issued_ms = report.issued_ms;
+            }
             self.writes.push(StoreWrite::Progress);
             return Ok(());
         }
@@ -126,11 +126,12 @@ impl Transition {
             self.writes.push(StoreWrite::Hash(entry.transaction_hash.clone()));
         }
 
-        // `report` is the latest entry, and `chain_state` the latest that is about the chain.
+        // `report` is the latest entry, and `chain_report` the latest that is about the chain.
         let progress = &mut self.transfer.progress;
-        progress.reported_by.clone_from(&report.relayer);
+        progress.report_origin =
+            Some(ReportOrigin { relayer: report.relayer.clone(), issued_ms: report.issued_ms });
         if outcome != ReportOutcome::Blocked {
-            progress.chain_state = Some(entry.clone());
+            progress.chain_report = Some(entry.clone());
         }
         if outcome == ReportOutcome::Final {
             let is_about_entry = |received: &&ReceivedAmount| {
@@ -146,7 +147,7 @@ impl Transition {
     /// `blocked` one. A relayer that is still blocked sees that, and reports it again.
     pub(super) fn clear_blocked_report(&mut self) {
         let progress = &mut self.transfer.progress;
-        progress.report.clone_from(&progress.chain_state);
+        progress.report.clone_from(&progress.chain_report);
     }
 
     /// Logs a report whose outcome or problem differs from the stored one's.
@@ -179,9 +180,11 @@ fn check_order(
     let progress = &transfer.progress;
     let known_outcome =
         progress.report.as_ref().and_then(|known| ReportOutcome::parse(&known.outcome));
-    let is_later = issued_ms > progress.reported_ms
-        || progress.reported_ms > latest_report_ms(now_ms)
-        || (issued_ms == progress.reported_ms && Some(outcome) > known_outcome);
+    let is_later = progress.report_origin.as_ref().is_none_or(|known| {
+        issued_ms > known.issued_ms
+            || known.issued_ms > latest_report_ms(now_ms)
+            || (issued_ms == known.issued_ms && Some(outcome) > known_outcome)
+    });
 
     if !is_later {
         return Err(TransitionError::StaleReport);

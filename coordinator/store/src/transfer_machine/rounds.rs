@@ -10,13 +10,12 @@
 //! such proof.
 
 use prost::bytes::Bytes;
-use quorate_policy::{
-    intent::SignedIntent,
-    payload::{Claim, MAX_ROUNDS, RoundEnd, SignedObservation},
-};
+use quorate_policy::payload::{Claim, MAX_ROUNDS, RoundEnd, SignedObservation};
 use serde_json::json;
 
-use super::{ReportOutcome, StoreWrite, TransferRecord, Transition, TransitionError, is_ready};
+use super::{
+    EndedBy, ReportOutcome, StoreWrite, TransferRecord, Transition, TransitionError, is_ready,
+};
 use crate::store::RequestId;
 
 /// The current policy's rules for the observations of one round.
@@ -67,7 +66,7 @@ impl Transition {
     /// Binds the claim's round to its conflict key.
     pub(super) fn fix_conflict_key(&mut self, claim: &Claim) {
         self.transfer.update_round(claim.round(), |round| {
-            round.conflict_key = Bytes::copy_from_slice(&claim.conflict_key);
+            round.conflict_key = Some(claim.conflict_key);
         });
         self.writes.push(StoreWrite::Progress);
     }
@@ -81,7 +80,7 @@ impl Transition {
         let transfer = &self.transfer;
         let new = &signed.observation;
         let round = transfer.round_at(new.round).ok_or(TransitionError::OtherConflictKey)?;
-        if round.conflict_key != new.conflict_key[..] {
+        if round.conflict_key != Some(new.conflict_key) {
             return Err(TransitionError::OtherConflictKey);
         }
 
@@ -158,24 +157,19 @@ impl Transition {
             transfer.retries.iter().find(|retry| retry.round == round && is_ready(&retry.status));
         let Some(retry) = approved else { return Ok(()) };
 
-        let signed = SignedIntent::decode(&retry.signed_retry)
-            .map_err(|_| TransitionError::UnreadableRetry)?;
-        let id = retry.status.request_id.clone();
-        transfer.update_round(round, |round| {
-            round.end = RoundEnd::Retry(signed).encode().into();
-            round.retry = id;
-        });
+        let signed = retry.signed_retry.clone().ok_or(TransitionError::UnreadableRetry)?;
+        let ended_by =
+            EndedBy::Retry { id: retry.id, evidence: RoundEnd::Retry(signed).encode().into() };
+        transfer.update_round(round, |round| round.ended_by = Some(ended_by));
         self.log_round("retry");
         Ok(())
     }
 
     /// Makes a round current again, because the retry that ended it was withdrawn.
     fn reopen(&mut self, round: u8) {
-        self.transfer.update_round(round, |round| {
-            round.end = Bytes::new();
-            round.retry = Bytes::new();
-        });
+        self.transfer.update_round(round, |round| round.ended_by = None);
         self.log_round("retry-withdrawn");
+
         // Observers may have confirmed that round since, and they do not repeat it.
         if let Some(observed) = self.transfer.round_at(round)
             && observed.is_unpaid
@@ -192,15 +186,15 @@ impl Transition {
         transfer.update_round(round, |round| {
             round.is_unpaid = true;
             // New proof replaces old proof. A retry stays, because later attempts embed it.
-            if round.has_ended_with_proof() {
-                round.end = evidence.encode().into();
+            if let Some(EndedBy::Proof(proof)) = &mut round.ended_by {
+                *proof = evidence.encode().into();
             }
         });
 
         // The nodes may have lacked this proof, so a stopped transfer is scheduled anew for them.
         transfer.closing.due_ms = None;
         // The proof overrides what the relayer has reported about the round.
-        transfer.progress.chain_state.take_if(|report| report.round == u32::from(round));
+        transfer.progress.chain_report.take_if(|report| report.round == u32::from(round));
 
         let is_last = round.saturating_add(1) >= MAX_ROUNDS;
         if round != transfer.round() || is_last {
@@ -212,7 +206,7 @@ impl Transition {
             self.end_retry(retry_id);
         }
 
-        self.transfer.update_round(round, |round| round.end = evidence.encode().into());
+        self.transfer.update_round(round, |round| round.ended_by = Some(EndedBy::new(evidence)));
         let cause =
             if matches!(evidence, RoundEnd::Waived(_)) { "waivers" } else { "observations" };
         self.log_round(cause);

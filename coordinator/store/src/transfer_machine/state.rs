@@ -2,7 +2,7 @@
 //!
 //! A *round* is a group of attempts of which the chain confirms at most one. An attempt is
 //! *payable* if it may be signed and its round is not proven unpaid. A transfer is *closed* once
-//! the nodes have committed never to sign it, and *unannounced* until a majority has stored its
+//! the nodes have committed never to sign it, and *announced* once a majority has stored its
 //! idempotency key. One that accepts no more attempts is *stopped*. An *obstacle* is the reason why
 //! the nodes have not closed a stopped transfer.
 //!
@@ -38,13 +38,14 @@ impl TransferRecord {
     /// Computes the state. Time is no input, so no timeout leads to `failed` or `void`.
     pub(super) fn derive_state(&self) -> TransferState {
         // A transfer with a signature is closed only after it was confirmed unpaid.
-        let is_observed = self.closing.detail.is_observed || self.has_signature();
+        let is_confirmed_unpaid = self.has_signature()
+            || self.closing.proof.as_ref().is_some_and(|proof| proof.is_observed);
 
         // Clients stop waiting at `unknown`. So a stopped transfer shows it only once a signature
         // can pay or the nodes have given an obstacle, and then keeps it until more is known.
         let is_unknown = self.state == TransferState::Unknown
             || self.has_payable_signature()
-            || self.closing_obstacle().is_some();
+            || self.closing.obstacle.is_some();
 
         let round = self.round();
         let is_signed =
@@ -54,13 +55,13 @@ impl TransferRecord {
         match self.chain_outcome() {
             Some(ReportOutcome::Final) => TransferState::Final,
             Some(ReportOutcome::Included) => TransferState::Included,
-            _ if self.is_closed() && is_observed => TransferState::Failed,
+            _ if self.is_closed() && is_confirmed_unpaid => TransferState::Failed,
             _ if self.is_closed() => TransferState::Void,
             Some(ReportOutcome::Unpaid) => TransferState::Unknown,
             Some(ReportOutcome::Sent) => TransferState::Sent,
             _ if is_signed => TransferState::Signed,
             _ if !self.accepts_attempts() && is_unknown => TransferState::Unknown,
-            _ if self.is_allowed() && !self.progress.is_unannounced => TransferState::Approved,
+            _ if self.is_allowed() && self.progress.is_announced => TransferState::Approved,
             _ => TransferState::Waiting,
         }
     }
@@ -80,7 +81,7 @@ impl TransferRecord {
                 Source::Relayer
             }
             TransferState::Unknown if is_refused => Source::Nodes,
-            TransferState::Failed if self.closing.detail.is_ended_by_approvers => Source::Approvers,
+            TransferState::Failed if self.closing.is_ended_by_approvers() => Source::Approvers,
             TransferState::Failed => Source::Observers,
             TransferState::Void if self.is_closed() => Source::Nodes,
             _ => Source::Coordinator,

@@ -21,7 +21,7 @@ use quorate_proto::v1::{self, Failure, FailureCode};
 use serde_json::json;
 
 use super::{
-    LogEntry, StoreWrite, TRANSFER_CLOSED, TransferRecord, TransferState, Transition,
+    LogEntry, Stop, StoreWrite, TRANSFER_CLOSED, TransferRecord, TransferState, Transition,
     TransitionError, admission::EXHAUSTED,
 };
 use crate::{
@@ -66,12 +66,11 @@ impl Transition {
         // A remedy can suggest a new payment, so the remedies are set aside until the transfer is
         // void.
         let status = &mut self.transfer.request.status;
-        let stored = &mut self.transfer.closing.detail;
-        stored.event = event.as_str().to_owned();
-        stored.reasons = status.reasons.clone();
+        let reasons = status.reasons.clone();
         withhold_remedies(status);
 
-        let detail = json!({ "cause": event.as_str(), "reasons": codes(&stored.reasons) });
+        let detail = json!({ "cause": event.as_str(), "reasons": reason_codes(&reasons) });
+        self.transfer.closing.stop = Some(Stop { cause: event, reasons });
         self.log("transfer-stopped", detail);
         if self.transfer.has_payable_signature() {
             self.end_request(State::Released, event.as_str());
@@ -121,37 +120,36 @@ impl Transition {
         }
 
         // A refusal by the nodes is no denial, cancellation or expiry, so it gives no end here.
-        let stop_event = transfer.closing.detail.stop_event();
         if transfer.state == TransferState::Void
-            && let Some(event) = stop_event
-            && let Some(end) = State::Announced.after(event)
+            && let Some(stop) = &transfer.closing.stop
+            && let Some(end) = State::Announced.after(stop.cause)
         {
-            self.end_void_request(end, event.as_str());
+            self.end_void_request(end, stop.clone());
             self.write_request();
             return;
         }
 
-        let have_nodes_answered = transfer.is_closed() || transfer.closing_obstacle().is_some();
+        let have_nodes_answered = transfer.is_closed() || transfer.closing.obstacle.is_some();
         if have_nodes_answered && transfer.request.state != State::Failed {
-            self.end_request(State::Failed, stop_event.map_or(state_name, Event::as_str));
+            let cause = transfer.closing.stop_cause().map_or(state_name, Event::as_str);
+            self.end_request(State::Failed, cause);
             self.write_request();
         }
     }
 
     /// Gives the request of a void transfer the end and the remedies that its stop set aside.
-    fn end_void_request(&mut self, end: State, cause: &str) {
+    fn end_void_request(&mut self, end: State, stop: Stop) {
         let request = &mut self.transfer.request;
-        let reasons = &self.transfer.closing.detail.reasons;
         let detail = if end == State::Denied {
-            json!({ "reasons": codes(reasons) })
+            json!({ "reasons": reason_codes(&stop.reasons) })
         } else {
             json!({ "from": request.state.as_str() })
         };
 
         request.state = end;
         request.status.failure = None;
-        request.status.reasons.clone_from(reasons);
-        self.log(cause, detail);
+        request.status.reasons = stop.reasons;
+        self.log(stop.cause.as_str(), detail);
     }
 
     /// Ends the open retries of a transfer that accepts no more attempts, and the endings of one
@@ -160,17 +158,22 @@ impl Transition {
         if self.transfer.accepts_attempts() {
             return;
         }
-        let open = self.transfer.retries.iter().filter(|retry| retry.state == State::Announced);
+
         let has_ended = self.transfer.state.is_terminal();
-        let open = open.filter(|retry| has_ended || !retry.is_ending());
-        for id in open.map(|retry| retry.id).collect::<Vec<_>>() {
+        let mut unneeded = Vec::new();
+        for retry in &self.transfer.retries {
+            if retry.state == State::Announced && (has_ended || !retry.is_ending()) {
+                unneeded.push(retry.id);
+            }
+        }
+        for id in unneeded {
             self.end_retry(id);
         }
     }
 
     /// Ends a retry that is no longer needed.
     pub(super) fn end_retry(&mut self, id: RequestId) {
-        let has_closed = self.transfer.closing.detail.is_ended_by_approvers
+        let has_closed = self.transfer.closing.is_ended_by_approvers()
             && self.transfer.approved_endings().any(|ending| ending.id == id);
         let (end, reasons) = if has_closed || is_used(&self.transfer, id) {
             (State::Released, Vec::new())
@@ -238,6 +241,6 @@ fn reason(code: &str, message: &str) -> Vec<v1::Reason> {
     vec![v1::Reason { code: code.to_owned(), message: message.to_owned(), ..Default::default() }]
 }
 
-fn codes(reasons: &[v1::Reason]) -> Vec<&str> {
+pub(crate) fn reason_codes(reasons: &[v1::Reason]) -> Vec<&str> {
     reasons.iter().map(|reason| reason.code.as_str()).collect()
 }

@@ -15,7 +15,10 @@ use super::{
     TransitionError, UnknownReason,
     announcement::{AnnouncementOutcome, AnnouncementTally},
 };
-use crate::state::{Event, State};
+use crate::{
+    state::{Event, State},
+    store::transfers::encoding::{self, ClosingRow},
+};
 
 mod driver;
 mod endings;
@@ -54,6 +57,18 @@ fn states(driver: &Driver) -> (TransferState, State) {
     (driver.transfer.state, driver.transfer.request.state)
 }
 
+fn issued_ms(transfer: &TransferRecord) -> Option<u64> {
+    transfer.progress.report_origin.as_ref().map(|origin| origin.issued_ms)
+}
+
+/// Checks that the store reads back every fact that the machine has recorded.
+fn check_round_trip(transfer: &TransferRecord, path: &[Step]) {
+    let progress = encoding::decode_progress(encoding::encode_progress(&transfer.progress).into());
+    assert_eq!(progress.as_ref(), Ok(&transfer.progress), "{path:?}");
+    let closing = ClosingRow::encode(&transfer.closing).decode();
+    assert_eq!(closing.as_ref(), Ok(&transfer.closing), "{path:?}");
+}
+
 /// Checks the numbered invariants of the module's documentation across the last step of `path`.
 fn check_invariants(before: &TransferRecord, after: &TransferRecord, path: &[Step]) {
     let check = |number: u8, holds: bool| assert!(holds, "invariant {number} after {path:?}");
@@ -73,12 +88,12 @@ fn check_invariants(before: &TransferRecord, after: &TransferRecord, path: &[Ste
         check(4, !after.accepts_attempts() && after.attempts.len() == before.attempts.len());
     }
     for (old, new) in before.progress.rounds.iter().zip(&after.progress.rounds) {
-        check(5, old.conflict_key.is_empty() || old.conflict_key == new.conflict_key);
+        check(5, old.conflict_key.is_none() || old.conflict_key == new.conflict_key);
     }
     for round in 0..after.round() {
         check(5, is_unpaid(round) || after.retries.iter().any(|retry| retry.round == round));
     }
-    check(6, after.progress.reported_ms >= before.progress.reported_ms);
+    check(6, issued_ms(after) >= issued_ms(before));
     check(6, !after.state.is_broadcast() || after.has_signature());
     check(7, after.state != Approved || path.contains(&Announce));
 }
@@ -95,6 +110,7 @@ fn explore(before: &Driver, path: &[Step], depth: u8, reached: &mut BTreeSet<Tra
             assert_eq!(after.transfer.progress, before.transfer.progress, "not stored: {path:?}");
             continue;
         }
+        check_round_trip(&after.transfer, &path);
         if MESSAGES.contains(&step) {
             let twice = after.then(&[step]);
             assert_eq!((states(&twice), &twice.log), (states(&after), &after.log), "{path:?}");
@@ -224,23 +240,23 @@ fn an_announcement_is_decided_only_by_a_majority_of_quota_holders() {
 
 #[test]
 fn a_signer_that_answers_after_another_node_still_shows_the_lost_signature() {
-    let unsigned = Driver::after(&[Announce, Recall(0, false), Report("final", 1)]);
+    let unsigned = Driver::after(&[Announce, Relearn(0, false), Report("final", 1)]);
     assert_eq!(unsigned.refusal, Some(TransitionError::UnsupportedReport));
-    assert_eq!(unsigned.then(&[Recall(0, true), Report("final", 2)]).transfer.state, Final);
+    assert_eq!(unsigned.then(&[Relearn(0, true), Report("final", 2)]).transfer.state, Final);
 }
 
 #[test]
 fn an_unverified_end_in_a_relearnt_attempt_closes_no_signed_transfer() {
-    for signed in [SIGNED, &[Announce, Recall(0, true)]] {
-        let stopped = Driver::after(signed).then(&[Recall(1, false), CANCEL, Close]);
+    for signed in [SIGNED, &[Announce, Relearn(0, true)]] {
+        let stopped = Driver::after(signed).then(&[Relearn(1, false), CANCEL, Close]);
         assert_eq!(stopped.refusal, Some(TransitionError::NotClosable));
     }
-    assert_eq!(Driver::after(SIGNED).then(&[Recall(1, false)]).transfer.round(), 0);
+    assert_eq!(Driver::after(SIGNED).then(&[Relearn(1, false)]).transfer.round(), 0);
 }
 
 #[test]
 fn evidence_about_another_conflict_key_advises_no_retry() {
-    let relearnt: &[Step] = &[Announce, Recall(0, true)];
+    let relearnt: &[Step] = &[Announce, Relearn(0, true)];
     for (history, report, expected) in [
         (relearnt, Unpaid(1), Unknown),
         (relearnt, Unpaid(2), TransferState::Signed),
@@ -256,10 +272,10 @@ fn evidence_about_another_conflict_key_advises_no_retry() {
 
 #[test]
 fn a_transfer_that_was_relearnt_unasked_gets_no_attempt_until_it_is_repeated() {
-    let tracked = Driver::after(&[RecallUnasked, Announce, Attempt(1)]);
+    let tracked = Driver::after(&[RelearnUnrepeated, Announce, Attempt(1)]);
     assert_eq!((tracked.transfer.state, tracked.transfer.attempts.len()), (Waiting, 0));
 
-    let paid = tracked.then(&[Recall(0, true), Report("final", 1)]).transfer;
+    let paid = tracked.then(&[Relearn(0, true), Report("final", 1)]).transfer;
     assert_eq!((paid.state, paid.reasons()), (Final, Vec::new()));
 
     let repeated = tracked.then(&[Repeat, Attempt(1)]).transfer;
@@ -268,7 +284,7 @@ fn a_transfer_that_was_relearnt_unasked_gets_no_attempt_until_it_is_repeated() {
 
 #[test]
 fn a_relearnt_transfer_invites_no_repetition_by_another_initiator() {
-    let mut transfer = Driver::after(&[RecallUnasked, Announce, Recall(0, true)]).transfer;
+    let mut transfer = Driver::after(&[RelearnUnrepeated, Announce, Relearn(0, true)]).transfer;
     let step = transfer.next_step();
     assert!(step.contains("repeat it with the same initiator"), "{step}");
 

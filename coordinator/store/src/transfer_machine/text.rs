@@ -6,8 +6,7 @@
 //!
 //! A *round* is the attempts that share a *conflict key*, so that the chain confirms at most one.
 //! That key is a nonce, a coin, or a *marker*: a Solana account that only one payment can create. A
-//! *retry* is a request to begin another round. `obstacle()` is the status of the request that
-//! holds the transfer up: its own, or else a retry's.
+//! *retry* is a request to begin another round.
 
 use quorate_policy::evaluate::Code;
 use quorate_proto::{states::AWAITS_REPETITION, v1};
@@ -143,7 +142,7 @@ impl TransferRecord {
 
     /// Returns whether the relayer reports that the marker which all rounds share is used up.
     fn has_used_marker(&self) -> bool {
-        let report = self.progress.chain_state.as_ref();
+        let report = self.progress.chain_report.as_ref();
         report.is_some_and(|report| report.problem == "conflict_key_used")
             && self.has_marker(self.round())
     }
@@ -155,14 +154,14 @@ impl TransferRecord {
 
     /// Returns the missing approvals, such as `2 of treasury`.
     pub(crate) fn missing_approvals(&self) -> Vec<String> {
-        self.obstacle().needs.as_ref().map(describe_needs).unwrap_or_default()
+        self.blocking_status().needs.as_ref().map(describe_needs).unwrap_or_default()
     }
 
     /// Returns the reasons against an attempt. The policy's remedies can suggest a new request, so
     /// they are kept only for a transfer that cannot be paid.
     #[must_use]
     pub fn reasons(&self) -> Vec<v1::Reason> {
-        let mut reasons = self.obstacle().reasons.clone();
+        let mut reasons = self.blocking_status().reasons.clone();
         let can_never_pay = self.state == TransferState::Void && self.is_closed();
         for reason in &mut reasons {
             // The remedy for a missing approval suggests no new request.
@@ -183,9 +182,9 @@ impl TransferRecord {
 
     /// Describes the state alone, without a full stop.
     fn describe_state(&self) -> String {
-        let reason = self.obstacle().reasons.first().map(|reason| reason.message.as_str());
-        let chain_state = self.progress.chain_state.as_ref();
-        let block = chain_state.map_or(0, |report| report.block);
+        let reason = self.blocking_status().reasons.first().map(|reason| reason.message.as_str());
+        let chain_report = self.progress.chain_report.as_ref();
+        let block = chain_report.map_or(0, |report| report.block);
 
         match (self.state, self.unknown_reason()) {
             (TransferState::Waiting, _) if !self.accepts_attempts() => {
@@ -222,12 +221,12 @@ impl TransferRecord {
                 _ => "Ended; the nodes have confirmed that nothing was signed".to_owned(),
             },
             (TransferState::Failed, _) => {
-                let is_by_approvers = self.closing.detail.is_ended_by_approvers;
+                let is_by_approvers = self.closing.is_ended_by_approvers();
                 let source = if is_by_approvers { "Approvers" } else { "Observers" };
                 format!("{source} have confirmed that it was not paid, and it accepts no more attempts")
             }
             (TransferState::Unknown, Some(reason @ UnknownReason::ReportedUnpaid)) => {
-                let problem = describe_problem(chain_state.map_or("", |report| &report.problem)).description;
+                let problem = describe_problem(chain_report.map_or("", |report| &report.problem)).description;
                 format!("{} ({problem}), which nobody has confirmed", describe_unknown(reason).description)
             }
             (TransferState::Unknown, reason) => {
@@ -241,10 +240,8 @@ impl TransferRecord {
     pub fn detail(&self) -> String {
         let mut text = self.describe_state();
 
-        // The id of another request that has this transfer's idempotency key.
-        let key_holder = &self.closing.detail.key_holder;
-        if !key_holder.is_empty() {
-            text.push_str(&format!(": request {}", hex::encode(key_holder)));
+        if let Some(key_holder) = self.closing.key_holder() {
+            text.push_str(&format!(": request {}", hex::encode(key_holder.as_bytes())));
         }
         if matches!(self.state, TransferState::Signed | TransferState::Sent)
             && !self.accepts_attempts()
@@ -303,8 +300,7 @@ impl TransferRecord {
     fn next_step_while_open(&self) -> String {
         let missing = self.missing_approvals().join(" and ");
         let lacks_approvals = !missing.is_empty();
-        let is_held_by_retry = self.obstacle() != &self.request.status;
-        if lacks_approvals && is_held_by_retry {
+        if lacks_approvals && self.blocking_retry().is_some() {
             let request = if self.accepts_attempts() { "retry" } else { "ending" };
             let step = format!("Look up the nonce or coin that the {request} shows");
             return with_warning(&format!("{step}; the {request} needs {missing}"));

@@ -10,7 +10,7 @@ use quorate_proto::v1;
 use serde_json::Value;
 
 use super::{
-    ClosingOutcome, LinkedRequest, NewReport, ObserverRules, RecalledAttempt, TransferRecord,
+    ClosingOutcome, LinkedRequest, NewReport, ObserverRules, RelearntAttempt, TransferRecord,
     TransferState,
 };
 use crate::{
@@ -33,13 +33,13 @@ pub(crate) enum TransferEvent<'a> {
     /// Like [`Self::RequestChanged`], for an attempt that has just been released.
     AttemptSigned(RequestId),
     /// The nodes have this attempt, which a restore may have lost. The caller stores it, and
-    /// [`Self::Recalled`] must follow.
-    AttemptRecalled(&'a RecalledAttempt),
-    /// The attempts that the nodes have are stored. The value is the coordinator's start time in
-    /// Unix milliseconds, or zero if some nodes' answers are missing.
-    Recalled(u64),
+    /// [`Self::Relearnt`] must follow.
+    AttemptRelearnt(&'a RelearntAttempt),
+    /// The attempts that the nodes have are stored. `started_ms` is the coordinator's start time,
+    /// or `None` if too few nodes have answered.
+    Relearnt { started_ms: Option<u64> },
     /// The transfer has just been stored from a node's copy, and not from a submission.
-    RecalledUnasked,
+    RelearntUnrepeated,
     /// Its initiator has submitted the same payment again.
     Repeated,
     /// A relayer's report has this entry about the transfer.
@@ -136,9 +136,9 @@ pub(crate) fn apply(
             transition.clear_blocked_report();
             transition.update_state_and_log(Some(attempt))?;
         }
-        TransferEvent::AttemptRecalled(attempt) => transition.on_attempt_recalled(attempt)?,
-        TransferEvent::Recalled(started_ms) => transition.on_recalled(started_ms)?,
-        TransferEvent::RecalledUnasked => transition.on_recalled_unasked()?,
+        TransferEvent::AttemptRelearnt(attempt) => transition.on_attempt_relearnt(attempt)?,
+        TransferEvent::Relearnt { started_ms } => transition.on_relearnt(started_ms)?,
+        TransferEvent::RelearntUnrepeated => transition.on_relearnt_unrepeated()?,
         TransferEvent::Repeated => transition.on_repeated()?,
         TransferEvent::Reported(report, entry) => transition.on_report(report, entry)?,
         TransferEvent::Observed(signed, rules) => transition.on_observation(signed, rules)?,
@@ -182,7 +182,7 @@ impl Transition {
 
         // A terminal state stays, with one exception. An earlier release set `void` and `failed`
         // without closing, and the nodes may now refuse to confirm that.
-        let is_contradicted = self.transfer.closing_obstacle().is_some();
+        let is_contradicted = self.transfer.closing.obstacle.is_some();
         if !before.is_terminal() || is_contradicted {
             self.apply_retries()?;
             self.stop_after_last_round();

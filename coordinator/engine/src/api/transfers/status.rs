@@ -150,6 +150,8 @@ impl Calls {
         };
         let explorer_url = self.api.config().explorer_url(&intent.chain, &transaction_hash);
         let retry_id = transfer.waiting_retry().map(|retry| retry.status.request_id.clone());
+        let reported_by =
+            transfer.progress.report_origin.as_ref().map(|origin| origin.relayer.clone());
 
         // The stored description cannot name missing nodes, because the store does not know them.
         let mut detail = transfer.detail();
@@ -180,7 +182,7 @@ impl Calls {
             updated_ms: transfer.updated_ms,
             expires_ms: transfer.progress.expires_ms,
             reasons: reasons(transfer, audience),
-            needs: transfer.obstacle().needs.clone(),
+            needs: transfer.blocking_status().needs.clone(),
             may_attempt: self.api.engine.requests.may_attempt(transfer),
             round: transfer.round().into(),
             round_ends: transfer.round_ends().cloned().collect(),
@@ -188,7 +190,7 @@ impl Calls {
             transaction_hash,
             explorer_url: explorer_url.unwrap_or_default(),
             report: transfer.progress.report.clone(),
-            reported_by: transfer.progress.reported_by.clone(),
+            reported_by: reported_by.unwrap_or_default(),
             retry_id: retry_id.unwrap_or_default(),
         }
     }

@@ -74,7 +74,7 @@ impl Queries {
 
         // Catching up copies only what the nodes list, and no node lists a transfer that ended
         // before it was sent to them. So they are also asked for this key.
-        self.requests.recall_by_key(&key, None).await?;
+        self.requests.relearn_by_key(&key, None).await?;
         self.transfers.transfer_by_key(key).await.map_err(from_store)
     }
 

@@ -50,7 +50,7 @@ mod reports;
 mod retries;
 mod rounds;
 
-pub(super) use self::{feed::TransferFeed, relearning::RecallQueue};
+pub(super) use self::{feed::TransferFeed, relearning::RelearningQueue};
 
 /// The shortest pause between evaluations of all ready transfers. They occupy the store's only
 /// writer, and a relayer or a node can cause them at will.
@@ -286,8 +286,9 @@ impl Requests {
     /// Returns whether enough nodes are connected, and the store has been compared with their
     /// records. Until then, the attempt may be one that they signed before a restore.
     async fn can_sign_attempt(&self, attempt: &Intake) -> bool {
-        let awaits_recall = attempt.embedded.iter().any(|record| self.recalls.is_queued(record.id));
-        !awaits_recall
+        let awaits_relearning =
+            attempt.embedded.iter().any(|record| self.relearning.is_queued(record.id));
+        !awaits_relearning
             && self.signing.has_quorum(&attempt.key)
             && self.await_catch_up().await.is_ok()
     }

@@ -23,10 +23,12 @@ use super::{
 use crate::{
     ids::TransferId,
     state::State,
-    store::versions::SignatureStatus,
+    store::{
+        transfers::encoding::{UNREADABLE, decode_progress, encode_progress},
+        versions::SignatureStatus,
+    },
     transfer_machine::{
-        self, LinkedRequest, TransferEvent, TransferProgress, TransferRecord, TransferState,
-        TransitionError,
+        self, LinkedRequest, TransferEvent, TransferRecord, TransferState, TransitionError,
     },
 };
 
@@ -40,8 +42,6 @@ pub(in crate::store) mod relearning;
 pub(in crate::store) mod reports;
 pub(super) mod stopping;
 mod writes;
-
-const UNREADABLE: StoreError = StoreError::Damaged("a stored transfer cannot be decoded");
 
 /// Selects one transfer. The first four columns are those that [`closing::read`] decodes.
 const TRANSFER: &str = "SELECT due_ms, coalesce(tries, 0), detail, waivers, \
@@ -145,7 +145,7 @@ fn decode(
         signed,
         updated_ms: row.count(5)?,
         closes_ms: row.take::<Option<i64>>(6)?.map(i64::unsigned_abs),
-        progress: TransferProgress::decode(row.take::<Bytes>(7)?).map_err(|_| UNREADABLE)?,
+        progress: decode_progress(row.take(7)?)?,
         attempts: Vec::new(),
         retries: Vec::new(),
     };
@@ -169,6 +169,7 @@ fn read_link(mut row: Row) -> Result<LinkedRequest, StoreError> {
     let mut status = v1::RequestStatus::decode(row.take::<Bytes>(6)?).map_err(|_| UNREADABLE)?;
     status.request_id = Bytes::copy_from_slice(id.as_bytes());
     status.signed_intent = row.take::<Option<Bytes>>(9)?.unwrap_or_default();
+    let signed_retry: Option<Bytes> = row.take(10)?;
 
     // A failed attempt may be signed for as long as its amount counts against the limits.
     let is_reserved = row.take(8)?;
@@ -183,7 +184,7 @@ fn read_link(mut row: Row) -> Result<LinkedRequest, StoreError> {
         transaction_hash: row.take(3)?,
         intent_bytes: usize::try_from(row.count(7)?).map_err(|_| UNREADABLE)?,
         status,
-        signed_retry: row.take::<Option<Bytes>>(10)?.unwrap_or_default(),
+        signed_retry: signed_retry.and_then(|bytes| SignedIntent::decode(&bytes).ok()),
     })
 }
 

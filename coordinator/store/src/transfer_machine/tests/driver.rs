@@ -19,7 +19,7 @@ use crate::{
     store::{NewRequest, Record, RequestId},
     transfer_machine::{
         CLOSING_GRACE_MS, Closing, ClosingObstacle, ClosingOutcome, LinkedRequest, NewReport,
-        ObserverRules, RecalledAttempt, RetryStop, StoreWrite, TransferEvent, TransferRecord,
+        ObserverRules, RelearntAttempt, RetryStop, StoreWrite, TransferEvent, TransferRecord,
         TransitionError, UnknownReason,
         admission::{self, NewLink},
         apply, stop_retry,
@@ -36,8 +36,8 @@ pub(super) enum Step {
     FailSigning,
     /// A node returns the one attempt of this round, which claims that the earlier ones are waived,
     /// and says whether it may have signed.
-    Recall(u8, bool),
-    RecallUnasked,
+    Relearn(u8, bool),
+    RelearnUnrepeated,
     Repeat,
     /// A report that round 0 is unpaid, which names this conflict key.
     Unpaid(u8),
@@ -151,10 +151,10 @@ impl Driver {
             Step::Attempt(conflict_key) => self.submit_attempt(conflict_key),
             Step::Release => self.finish_signing(State::Released),
             Step::FailSigning => self.finish_signing(State::Failed),
-            Step::RecallUnasked => self.apply(TransferEvent::RecalledUnasked),
+            Step::RelearnUnrepeated => self.apply(TransferEvent::RelearntUnrepeated),
             Step::Repeat => self.apply(TransferEvent::Repeated),
             Step::Unpaid(conflict_key) => self.report("unpaid", 1, Some(conflict_key)),
-            Step::Recall(round, may_be_signed) => self.recall(round, may_be_signed),
+            Step::Relearn(round, may_be_signed) => self.relearn(round, may_be_signed),
             Step::Report(outcome, issued_ms) => self.report(outcome, issued_ms, None),
             Step::Observe(observer) => self.observe(observer),
             Step::Unsigned(round) => {
@@ -215,11 +215,11 @@ impl Driver {
             transaction_hash: None,
             intent_bytes: 0,
             status: request(id, state).status,
-            signed_retry: Bytes::new(),
+            signed_retry: None,
         }
     }
 
-    fn recall(&mut self, round: u8, may_be_signed: bool) {
+    fn relearn(&mut self, round: u8, may_be_signed: bool) {
         let (id, ended) = (RequestId::from_bytes([round | 0x80; 32]), RoundEnd::Waived(Vec::new()));
         let request = NewRequest {
             id,
@@ -239,7 +239,7 @@ impl Driver {
             return;
         }
 
-        self.apply(TransferEvent::AttemptRecalled(&RecalledAttempt {
+        self.apply(TransferEvent::AttemptRelearnt(&RelearntAttempt {
             request,
             claim,
             may_be_signed,
@@ -251,7 +251,7 @@ impl Driver {
                 ..self.new_link(State::Failed)
             });
         }
-        self.apply(TransferEvent::Recalled(0));
+        self.apply(TransferEvent::Relearnt { started_ms: None });
     }
 
     fn submit_attempt(&mut self, conflict_key: u8) {
@@ -317,7 +317,7 @@ impl Driver {
 
     fn approve(&mut self, retry: &RetryIntent) {
         if admission::check(Some(&self.transfer), NewLink::Retry(retry)).is_ok() {
-            let signed_retry = sign(retry.encode()).encode().into();
+            let signed_retry = Some(sign(retry.encode()));
             let link = self.new_link(State::Announced);
             self.transfer.retries.push(LinkedRequest { round: retry.round, signed_retry, ..link });
             self.apply(TransferEvent::RequestChanged);

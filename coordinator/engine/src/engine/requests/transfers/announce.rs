@@ -14,7 +14,7 @@
 //! 2. **The outcome is stored before the announcement counts as done.**
 //! 3. **The nodes' records override the store**, which may have been restored from an older copy.
 //!    A transfer is therefore announced again at startup and whenever signing an attempt fails,
-//!    each time after a [recall](super::relearning), which copies what the store lacks from the nodes.
+//!    each time after [relearning](super::relearning) from the nodes what the store lacks.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -29,7 +29,7 @@ use quorate_coordinator_store::{
     },
 };
 
-use super::relearning::RecallOutcome;
+use super::relearning::RelearningOutcome;
 use crate::{
     clock,
     engine::{
@@ -122,10 +122,10 @@ impl Requests {
         })
     }
 
-    /// Recalls and then announces a transfer, each only if needed, and stores the outcome. Returns
+    /// Relearns and then announces a transfer, each only if needed, and stores the outcome. Returns
     /// false if the nodes' answers decide nothing.
     async fn announce_transfer(self: &Arc<Self>, id: RequestId) -> Result<bool, StoreError> {
-        let Some(open) = self.open_transfer(id) else { return self.recall_stopped(id).await };
+        let Some(open) = self.open_transfer(id) else { return self.relearn_stopped(id).await };
         let record = open.record;
 
         let must_bind_key = match open.announcement {
@@ -134,20 +134,20 @@ impl Requests {
             AnnouncementState::Delegated => {
                 let transfer = self.transfers.transfer(record.id).await?;
                 // Even if the other coordinator has announced it, a restore may have lost attempts.
-                if transfer.needs_recall(self.recalls.started_ms) {
-                    self.recalls.enqueue(TransferId::from_request(record.id));
+                if transfer.needs_relearning(self.relearning.started_ms) {
+                    self.relearning.enqueue(TransferId::from_request(record.id));
                 }
-                transfer.progress.is_unannounced
+                !transfer.progress.is_announced
             }
         };
 
         // The nodes may know more about this idempotency key than the store (invariant 3).
-        if must_bind_key || self.recalls.is_queued(id) {
-            match self.recall(&record).await? {
-                RecallOutcome::Settled => {}
-                RecallOutcome::Unsettled => return Ok(false),
+        if must_bind_key || self.relearning.is_queued(id) {
+            match self.relearn(&record).await? {
+                RelearningOutcome::Settled => {}
+                RelearningOutcome::Unsettled => return Ok(false),
                 // The nodes' request for the same payment took its place, and is announced instead.
-                RecallOutcome::Replaced => return Ok(true),
+                RelearningOutcome::Replaced => return Ok(true),
             }
         }
 
@@ -175,14 +175,14 @@ impl Requests {
         Ok(true)
     }
 
-    /// Makes the queued recall of a transfer that has stopped, since the nodes may have signed an
+    /// Relearns a queued transfer that has stopped, since the nodes may have signed an
     /// attempt before. Returns false if too few of them answer.
-    async fn recall_stopped(&self, id: RequestId) -> Result<bool, StoreError> {
-        if !self.recalls.is_queued(id) {
+    async fn relearn_stopped(&self, id: RequestId) -> Result<bool, StoreError> {
+        if !self.relearning.is_queued(id) {
             return Ok(true);
         }
         let request = self.store.request(id).await?;
-        Ok(self.recall(&request).await? != RecallOutcome::Unsettled)
+        Ok(self.relearn(&request).await? != RelearningOutcome::Unsettled)
     }
 
     /// Returns a live transfer unless it has stopped, which removes the `needs` from its status.

@@ -33,7 +33,7 @@ use quorate_proto::{
     v1::{self, Close, Failure, RequestState, RoundEvidence},
 };
 
-use super::{BACKGROUND_CALLS, relearning::RecallOutcome, rounds::RequiredNodes};
+use super::{BACKGROUND_CALLS, relearning::RelearningOutcome, rounds::RequiredNodes};
 use crate::{
     clock,
     engine::requests::Requests,
@@ -78,9 +78,10 @@ impl Requests {
     /// Returns a transfer's closing commitments. A client that knows only the cluster file needs a
     /// threshold of them, so the nodes are asked again if fewer have closed it.
     pub(crate) async fn closing_commitments(&self, transfer: &TransferRecord) -> Vec<Bytes> {
-        let stored = &transfer.closing.detail.commitments;
+        let Some(proof) = &transfer.closing.proof else { return Vec::new() };
+        let stored = &proof.commitments;
         let threshold = usize::from(self.cluster.threshold);
-        if stored.is_empty() || stored.len() >= threshold {
+        if stored.len() >= threshold {
             return stored.clone();
         }
 
@@ -167,7 +168,7 @@ impl Requests {
     async fn close_transfer(&self, id: TransferId) -> Result<(), StoreError> {
         // A restored store may lack a signed attempt, so it is compared with the nodes first.
         let request = self.store.request(id.request()).await?;
-        let recalled = self.recall(&request).await?;
+        let relearning = self.relearn(&request).await?;
 
         let transfer = self.transfers.transfer(id.request()).await?;
         if transfer.id() != id {
@@ -187,7 +188,7 @@ impl Requests {
         if let ClosingOutcome::Open(obstacle) = &mut outcome {
             // A conclusive obstacle can end the tries for good, so enough nodes must have answered
             // that comparison.
-            obstacle.is_conclusive &= recalled == RecallOutcome::Settled;
+            obstacle.is_conclusive &= relearning == RelearningOutcome::Settled;
         }
         self.transfers.record_closing(id, outcome, clock::now_ms()).await
     }

@@ -1,8 +1,8 @@
 //! Relearns from the nodes the transfers and attempts that a restored store has lost.
 //!
-//! The coordinator cannot tell a restore from a restart. A *recall* therefore asks the nodes for
-//! their *histories*: their copies of the transfer with one idempotency key, and of its *attempts*,
-//! the relayer's requests to sign. The store *adopts* the copies that it lacks. A recall is
+//! The coordinator cannot tell a restore from a restart. It therefore asks the nodes for their
+//! *histories*: their copies of the transfer with one idempotency key, and of its *attempts*, the
+//! relayer's requests to sign. The store *adopts* the copies that it lacks. Relearning is
 //! *settled* once a majority of the *quota holders*, who enforce the limits, has answered.
 //!
 //! An initiator may submit a lost payment again. The new request is the *repetition*, and the
@@ -65,11 +65,11 @@ const LOG_TARGET: &str = "coordinator::engine::requests::transfers::recall";
 const CONNECT_TIME: Duration = Duration::from_secs(20);
 
 /// The start of this process, and the progress of relearning since then.
-pub(in crate::engine::requests) struct RecallQueue {
+pub(in crate::engine::requests) struct RelearningQueue {
     first_connection: OnceLock<Instant>,
     /// The time of the start, in Unix milliseconds.
     pub(in crate::engine::requests) started_ms: u64,
-    /// The transfers from before the start that are still to be recalled.
+    /// The transfers from before the start that are still to be relearnt.
     transfers: Mutex<BTreeSet<TransferId>>,
     /// The progress of reading each node's list of transfers, from its first connection.
     indexes: watch::Sender<BTreeMap<u16, IndexProgress>>,
@@ -83,7 +83,7 @@ struct AnswerCount {
     complete: usize,
 }
 
-impl RecallQueue {
+impl RelearningQueue {
     pub(in crate::engine::requests) fn new() -> Self {
         Self {
             first_connection: OnceLock::new(),
@@ -105,7 +105,7 @@ impl RecallQueue {
         self.transfers().remove(&id);
     }
 
-    /// Returns whether a request is a transfer that is still to be recalled.
+    /// Returns whether a request is a transfer that is still to be relearnt.
     pub(super) fn is_queued(&self, id: RequestId) -> bool {
         self.transfers().contains(&TransferId::from_request(id))
     }
@@ -126,7 +126,7 @@ impl RecallQueue {
 
 /// The result of comparing a transfer with the nodes' records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RecallOutcome {
+pub(super) enum RelearningOutcome {
     /// The store has all that the nodes have.
     Settled,
     /// Too few nodes have answered.
@@ -145,7 +145,7 @@ fn still_relearning() -> Failure {
 impl Requests {
     /// Returns whether a relayer may make an attempt for a transfer (invariant 2).
     pub(crate) fn may_attempt(&self, transfer: &TransferRecord) -> bool {
-        transfer.may_attempt() && !transfer.needs_recall(self.recalls.started_ms)
+        transfer.may_attempt() && !transfer.needs_relearning(self.relearning.started_ms)
     }
 
     /// Returns whether a request may rely on governance records that `policy` lacks (invariant 5).
@@ -154,7 +154,7 @@ impl Requests {
         intake: &Intake,
         policy: &Arc<Installed>,
     ) -> bool {
-        if intake.signed.intent().created_ms >= self.recalls.started_ms {
+        if intake.signed.intent().created_ms >= self.relearning.started_ms {
             return false;
         }
         if !self.has_records_of_majority() {
@@ -175,27 +175,30 @@ impl Requests {
     }
 
     /// Adopts what the nodes have under the idempotency key of a stored transfer.
-    pub(super) async fn recall(&self, request: &Record) -> Result<RecallOutcome, StoreError> {
-        self.recall_listed(request, None).await
+    pub(super) async fn relearn(&self, request: &Record) -> Result<RelearningOutcome, StoreError> {
+        self.relearn_listed(request, None).await
     }
 
-    /// Like [`Self::recall`]. A node that has listed the transfer must be among those that answer.
-    async fn recall_listed(
+    /// Like [`Self::relearn`]. A node that has listed the transfer must be among those that answer.
+    async fn relearn_listed(
         &self,
         request: &Record,
         listed_by: Option<u16>,
-    ) -> Result<RecallOutcome, StoreError> {
+    ) -> Result<RelearningOutcome, StoreError> {
         let id = TransferId::from_request(request.id);
         let signed_transfer = request.status.signed_intent.clone();
         let query = HistoryQuery { signed_transfer, ..HistoryQuery::default() };
         let histories = self.ask_for_histories(query, listed_by).await;
-        let outcome =
-            if histories.is_settled { RecallOutcome::Settled } else { RecallOutcome::Unsettled };
+        let outcome = if histories.is_settled {
+            RelearningOutcome::Settled
+        } else {
+            RelearningOutcome::Unsettled
+        };
 
-        // An older transfer must be marked as recalled even if the nodes add nothing. The queue
+        // An older transfer must be marked as relearnt even if the nodes add nothing. The queue
         // alone misses a new one that seems older after a correction of the clock.
-        let predates_start = self.recalls.is_queued(request.id)
-            || request.status.created_ms < self.recalls.started_ms;
+        let predates_start = self.relearning.is_queued(request.id)
+            || request.status.created_ms < self.relearning.started_ms;
         let has_copies = !histories.transfers().is_empty() || !histories.attempts(id).is_empty();
         if !predates_start && !has_copies {
             return Ok(outcome);
@@ -205,14 +208,14 @@ impl Requests {
         let transfer = self.transfers.transfer(request.id).await?;
         let was_replaced = transfer.id() != id;
         if was_replaced || self.replace_repetition(&transfer, &histories).await? {
-            self.recalls.dequeue(id);
-            return Ok(RecallOutcome::Replaced);
+            self.relearning.dequeue(id);
+            return Ok(RelearningOutcome::Replaced);
         }
 
         self.adopt_attempts(&transfer, &histories).await?;
         self.adopt_observations(&transfer, &histories).await;
         if histories.is_settled {
-            self.recalls.dequeue(id);
+            self.relearning.dequeue(id);
         }
         Ok(outcome)
     }
@@ -222,7 +225,7 @@ impl Requests {
     ///
     /// # Errors
     /// `UNAVAILABLE` unless the store now has all that enough nodes have (invariant 4).
-    pub(in crate::engine) async fn recall_by_key(
+    pub(in crate::engine) async fn relearn_by_key(
         &self,
         key: &IdempotencyKey,
         listed_by: Option<u16>,
@@ -245,7 +248,7 @@ impl Requests {
         // The text that approvers read depends on the wallet's public key, which an empty store may
         // still be recovering from the nodes.
         let has_wallet_key = self.key_lifecycle.keys().of_intent(&original.signed).is_some();
-        if !has_wallet_key && !self.recalls.has_waited_for_nodes() {
+        if !has_wallet_key && !self.relearning.has_waited_for_nodes() {
             return Err(still_relearning());
         }
 
@@ -254,7 +257,7 @@ impl Requests {
             // repetition, which the original replaces.
             Err(StoreError::Conflict { existing }) => {
                 if let Some(holder) = self.transfers.find(existing).await.map_err(from_store)? {
-                    self.recall_listed(&holder.request, listed_by).await.map_err(from_store)?;
+                    self.relearn_listed(&holder.request, listed_by).await.map_err(from_store)?;
                 }
                 Ok(())
             }
@@ -319,8 +322,10 @@ impl Requests {
         };
 
         let amount = amount_text(&policy, &signed);
-        let decided =
-            self.transfers.adopt(row, amount, repetition, evaluator, clock::now_ms()).await?;
+        let decided = self
+            .transfers
+            .adopt_transfer(row, amount, repetition, evaluator, clock::now_ms())
+            .await?;
         if decided.changed {
             log::warn!(target: LOG_TARGET, request = %id, "relearnt a transfer from the nodes");
             self.schedule(&self.update_or_admit(decided.record));
@@ -333,22 +338,22 @@ impl Requests {
         Ok(())
     }
 
-    /// Stores the attempts that the store lacks, and whether the recall has finished.
+    /// Stores the attempts that the store lacks, and whether relearning has finished.
     async fn adopt_attempts(
         &self,
         transfer: &TransferRecord,
         histories: &Histories,
     ) -> Result<(), StoreError> {
-        let started_ms = self.recalls.started_ms;
+        let started_ms = self.relearning.started_ms;
         let is_settled = histories.is_settled;
         let attempts = self.attempts_to_adopt(transfer, histories);
-        let finishes_recall = is_settled && transfer.needs_recall(started_ms);
-        if attempts.is_empty() && !finishes_recall {
+        let finishes_relearning = is_settled && transfer.needs_relearning(started_ms);
+        if attempts.is_empty() && !finishes_relearning {
             return Ok(());
         }
 
         self.transfers
-            .recall(transfer.id(), attempts, started_ms, is_settled, clock::now_ms())
+            .adopt_attempts(transfer.id(), attempts, started_ms, is_settled, clock::now_ms())
             .await?;
         self.refresh(transfer.request.id).await;
         Ok(())

@@ -10,7 +10,7 @@ use self::Action::{Abort, FailEncode, FailExecute, FailPrepare, Read, Write, Wri
 use super::proxy::{self, Cut};
 use crate::store::{
     StoreError,
-    postgres::{self, Server},
+    postgres::{Server, address},
     runner::Runner,
     sql::{Database, params},
 };
@@ -68,7 +68,7 @@ struct Fixture {
 impl Fixture {
     fn new(url: &str, writer_url: &str) -> Self {
         let observer = postgres::Client::connect(url, postgres::NoTls).unwrap();
-        let writer = Server::connect(&postgres::address(writer_url, None).unwrap(), 1).unwrap();
+        let writer = Server::connect(&address(writer_url, None).unwrap(), 1).unwrap();
         let runner = Runner::start(Box::new(writer), 0, || Err(StoreError::NotFound)).unwrap();
         Self { runner, observer }
     }

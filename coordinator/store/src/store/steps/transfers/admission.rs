@@ -4,11 +4,12 @@
 //! that it pays. A *retry* asks for a new *round*: a set of attempts that share a *conflict key*,
 //! such as a nonce.
 
-use prost::Message as _;
 use quorate_policy::payload::Payload;
 use quorate_proto::v1;
 
-use super::{Database, Record, RequestId, StoreError, TransferBatch, apply, params, related};
+use super::{
+    Database, Record, RequestId, StoreError, TransferBatch, apply, encode_progress, params, related,
+};
 pub(in crate::store::steps) use crate::transfer_machine::admission::refusal;
 use crate::{
     ids::TransferId,
@@ -94,7 +95,7 @@ pub(in crate::store::steps) fn insert(
             db.change(
                 "INSERT INTO transfer (id, number, wallet, state, state_since_ms, updated_ms, changed, progress) \
                  SELECT id, rowid, wallet, ?, created_ms, created_ms, 1, ? FROM request WHERE id = ?",
-                params![state.as_str(), progress.encode_to_vec(), record.id.as_bytes()],
+                params![state.as_str(), encode_progress(&progress), record.id.as_bytes()],
             )?;
         }
         Payload::Retry(retry) => {

@@ -24,7 +24,7 @@ fn has_attempt(db: &dyn Database, id: TransferId, attempt: RequestId) -> Result<
 }
 
 /// Returns the listed transfers that the store lacks, and those that lack a listed attempt.
-pub(in crate::store) fn forgotten(
+pub(in crate::store) fn missing_transfers(
     db: &dyn Database,
     listed: &[SignedIntent],
 ) -> Result<Vec<SignedIntent>, StoreError> {

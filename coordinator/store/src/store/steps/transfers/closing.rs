@@ -4,51 +4,26 @@
 //! has expired. It is repeated with a back-off. Nodes that were upgraded too late for the transfer
 //! give *non-signing commitments* instead, which are stored as `waivers`.
 
-use prost::{Message as _, bytes::Bytes};
-use serde::Deserialize;
-
 use super::{Database, Row, StoreError, UNREADABLE, params, to_sql};
 use crate::{
     ids::TransferId,
-    transfer_machine::{Closing, ClosingDetail, TransferRecord, non_signing_detail},
+    store::transfers::encoding::ClosingRow,
+    transfer_machine::{Closing, TransferRecord},
 };
-
-/// The JSON in the column `waivers`.
-#[derive(Deserialize)]
-struct NonSigningDetail {
-    waivers: Vec<String>,
-}
 
 /// Decodes a row that begins with `due_ms`, `tries`, `detail` and `waivers`.
 pub(super) fn read(row: &mut Row) -> Result<Closing, StoreError> {
-    let detail = row.take::<Option<Bytes>>(2)?.unwrap_or_default();
-    let waivers = match row.take::<Option<String>>(3)? {
-        Some(json) => read_commitments(&json).ok_or(UNREADABLE)?,
-        None => Vec::new(),
-    };
-
-    Ok(Closing {
+    let closing = ClosingRow {
         due_ms: row.take::<Option<i64>>(0)?.map(i64::unsigned_abs),
         tries: u32::try_from(row.count(1)?).map_err(|_| UNREADABLE)?,
-        detail: ClosingDetail::decode(detail).map_err(|_| UNREADABLE)?,
-        waivers,
-    })
-}
-
-/// Reads the non-signing commitments in the column `waivers`.
-fn read_commitments(json: &str) -> Option<Vec<Bytes>> {
-    let detail: NonSigningDetail = serde_json::from_str(json).ok()?;
-    detail.waivers.iter().map(|text| hex::decode(text).ok().map(Bytes::from)).collect()
+        detail: row.take::<Option<_>>(2)?.unwrap_or_default(),
+        waivers: row.take(3)?,
+    };
+    closing.decode()
 }
 
 pub(super) fn write(db: &dyn Database, transfer: &TransferRecord) -> Result<(), StoreError> {
-    let closing = &transfer.closing;
-    let waivers = if closing.waivers.is_empty() {
-        None
-    } else {
-        Some(non_signing_detail(&closing.waivers).to_string())
-    };
-
+    let closing = ClosingRow::encode(&transfer.closing);
     db.change(
         "INSERT INTO transfer_closing (id, due_ms, tries, detail, waivers) VALUES (?, ?, ?, ?, ?) \
          ON CONFLICT (id) DO UPDATE SET due_ms = excluded.due_ms, tries = excluded.tries, \
@@ -57,8 +32,8 @@ pub(super) fn write(db: &dyn Database, transfer: &TransferRecord) -> Result<(), 
             transfer.id().as_bytes(),
             closing.due_ms.map(to_sql).transpose()?,
             closing.tries,
-            closing.detail.encode_to_vec(),
-            waivers
+            closing.detail,
+            closing.waivers
         ],
     )
 }

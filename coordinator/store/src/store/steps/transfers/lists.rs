@@ -9,11 +9,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use prost::{Message as _, bytes::Bytes};
+use prost::Message as _;
 
 use super::{
-    Database, Intents, RequestId, Row, StoreError, UNREADABLE, ask, change_counter, find, load,
-    params, requests,
+    Database, Intents, RequestId, Row, StoreError, UNREADABLE, ask, change_counter,
+    decode_progress, encode_progress, find, load, params, requests,
 };
 use crate::{
     ids::IdempotencyKey,
@@ -25,7 +25,7 @@ use crate::{
             Change, ChangeList, OpenCount, PageBounds, QueueHead, TransferFilter, TransferPage,
         },
     },
-    transfer_machine::{TransferProgress, TransferRecord, TransferState},
+    transfer_machine::{TransferRecord, TransferState},
 };
 
 /// The condition for the transfers that relayers still get. Its one parameter is the current time.
@@ -166,7 +166,7 @@ pub(in crate::store) fn unbooked(
     let limit = usize::try_from(bounds.limit).unwrap_or(usize::MAX);
     let mut rows = Vec::new();
     for mut row in db.rows(sql, params![since, wallet, before])? {
-        let progress = TransferProgress::decode(row.take::<Bytes>(3)?).map_err(|_| UNREADABLE)?;
+        let progress = decode_progress(row.take(3)?)?;
         if progress.report.is_some_and(|report| report.block > booked.block) {
             rows.push(row);
         }
@@ -235,15 +235,27 @@ fn page(
 
         // The first transfer is included whatever its size, or paging would never pass it.
         let transfer = ask(db, id, intents)?.wait()?.ok_or(UNREADABLE)?;
-        if transfer.size() > remaining_bytes && !page.transfers.is_empty() {
+        let size = status_size(&transfer);
+        if size > remaining_bytes && !page.transfers.is_empty() {
             page.next = last_cursor;
             break;
         }
-        remaining_bytes = remaining_bytes.saturating_sub(transfer.size());
+        remaining_bytes = remaining_bytes.saturating_sub(size);
         page.transfers.push(transfer);
         last_cursor = Some(cursor);
     }
     Ok(page)
+}
+
+/// Returns an upper estimate of the size of a transfer's status, in bytes.
+fn status_size(transfer: &TransferRecord) -> usize {
+    /// The fields that are not stored, such as texts and the explorer link.
+    const DERIVED: usize = 2_048;
+
+    let own =
+        [DERIVED, transfer.request.status.encoded_len(), encode_progress(&transfer.progress).len()];
+    let links = transfer.attempts.iter().chain(&transfer.retries);
+    links.map(|link| link.status.encoded_len()).chain(own).fold(0, usize::saturating_add)
 }
 
 /// Selects the transfers that changed after the counter `?1`, each with the state of its request.

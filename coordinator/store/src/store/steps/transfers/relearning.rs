@@ -4,7 +4,7 @@
 //! *conflict key*, such as a nonce, so that at most one pays. `started_ms` is the time at which the
 //! coordinator started, and a [`Judge`] evaluates a request under the policy.
 //!
-//! An initiator may submit a payment again that the store has forgotten. The new request is the
+//! An initiator may submit a payment again that the store has lost. The new request is the
 //! *repetition*, and the nodes' transfer with the same idempotency key is the *original*.
 
 use quorate_proto::v1::{Failure, FailureCode};
@@ -19,7 +19,7 @@ use crate::{
     ids::TransferId,
     state::{Event, State},
     store::{Decided, Judge, Move, NewRequest, Reach, steps::event_table},
-    transfer_machine::{self, RecalledAttempt, TransferEvent, TransitionError},
+    transfer_machine::{self, RelearntAttempt, TransferEvent, TransitionError},
 };
 
 /// Adds attempts to a transfer, in this order. Stops it if one that may be signed contradicts the
@@ -27,7 +27,7 @@ use crate::{
 pub(in crate::store) fn add_attempts(
     db: &dyn Database,
     id: TransferId,
-    attempts: &[RecalledAttempt],
+    attempts: &[RelearntAttempt],
     started_ms: u64,
     is_settled: bool,
     now_ms: u64,
@@ -37,19 +37,19 @@ pub(in crate::store) fn add_attempts(
     }
 
     // Unless enough nodes have answered, the transfer must be compared with their copies again.
-    let recalled_ms = if is_settled { started_ms } else { 0 };
-    apply(db, load(db, id)?, TransferEvent::Recalled(recalled_ms), now_ms)?;
+    let started_ms = if is_settled { Some(started_ms) } else { None };
+    apply(db, load(db, id)?, TransferEvent::Relearnt { started_ms }, now_ms)?;
     Ok(())
 }
 
 fn add_attempt(
     db: &dyn Database,
     id: TransferId,
-    attempt: &RecalledAttempt,
+    attempt: &RelearntAttempt,
     started_ms: u64,
     now_ms: u64,
 ) -> Result<(), StoreError> {
-    let RecalledAttempt { request, claim, may_be_signed } = attempt;
+    let RelearntAttempt { request, claim, may_be_signed } = attempt;
     let transfer = load(db, id)?;
     // The attempt may have been submitted and signed while the nodes were being asked.
     if !transfer.may_lack_signature(request.id, started_ms) {
@@ -57,7 +57,7 @@ fn add_attempt(
     }
 
     let is_linked = transfer.attempt(request.id).is_some();
-    let event = TransferEvent::AttemptRecalled(attempt);
+    let event = TransferEvent::AttemptRelearnt(attempt);
     let transition = match transfer_machine::apply(transfer, event, now_ms) {
         Ok(transition) => transition,
         Err(TransitionError::OtherConflictKey) if *may_be_signed => {
@@ -80,8 +80,8 @@ fn add_attempt(
     Ok(())
 }
 
-/// Stores a forgotten transfer that nobody has repeated. It gets no attempt until somebody does,
-/// because its cancellation may be forgotten too.
+/// Stores a lost transfer that nobody has repeated. It gets no attempt until somebody does,
+/// because its cancellation may be lost too.
 pub(in crate::store) fn insert_unrepeated(
     db: &dyn Database,
     original: &NewRequest,
@@ -93,12 +93,12 @@ pub(in crate::store) fn insert_unrepeated(
     // Its initiator may have submitted it while the nodes were being asked.
     if decided.changed {
         let transfer = load(db, TransferId::from_request(original.id))?;
-        apply(db, transfer, TransferEvent::RecalledUnasked, now_ms)?;
+        apply(db, transfer, TransferEvent::RelearntUnrepeated, now_ms)?;
     }
     Ok(decided)
 }
 
-/// Stores a forgotten transfer in place of its repetition, whose id then finds it.
+/// Stores a lost transfer in place of its repetition, whose id then finds it.
 ///
 /// # Errors
 /// [`StoreError::NotFound`] if the nodes have acknowledged the repetition, or it was replaced, in

@@ -1,8 +1,9 @@
 //! Makes the writes that the state machine of transfers returns.
 
-use prost::Message as _;
-
-use super::{Database, LAST_CHANGE, StoreError, change_counter, closing, params, requests, to_sql};
+use super::{
+    Database, LAST_CHANGE, StoreError, change_counter, closing, encode_progress, params, requests,
+    to_sql,
+};
 use crate::{
     store::steps::{event_table, hashes},
     transfer_machine::{LinkedRequest, LogEntry, StoreWrite, TransferRecord, Transition},
@@ -44,7 +45,7 @@ fn save_retry(db: &dyn Database, retry: LinkedRequest, now_ms: u64) -> Result<()
 
 fn save_progress(db: &dyn Database, transfer: &TransferRecord) -> Result<(), StoreError> {
     let sql = "UPDATE transfer SET progress = ? WHERE id = ?";
-    db.change(sql, params![transfer.progress.encode_to_vec(), transfer.id().as_bytes()])
+    db.change(sql, params![encode_progress(&transfer.progress), transfer.id().as_bytes()])
 }
 
 /// Stores a transfer with a new *change counter*, by which waiting callers find what has changed.
@@ -73,7 +74,7 @@ fn save(
             to_sql(changed)?,
             transfer.closes_ms.map(to_sql).transpose()?,
             transfer.transaction_hash(),
-            transfer.progress.encode_to_vec(),
+            encode_progress(&transfer.progress),
             state_since_ms,
             transfer.id().as_bytes()
         ],

@@ -27,7 +27,7 @@ use quorate_proto::{
     v1::{CopyCursor, CopyPage, Failure, node_query, node_reply},
 };
 
-use super::{AnswerCount, RecallOutcome, still_relearning};
+use super::{AnswerCount, RelearningOutcome, still_relearning};
 use crate::{clock, engine::requests::Requests, links::Link, tasks::join_all};
 
 const LOG_TARGET: &str = "coordinator::engine::requests::transfers::recall::catch_up";
@@ -41,7 +41,7 @@ const PASS_TIME: Duration = Duration::from_secs(2);
 const SHORT_PAUSE: Duration = Duration::from_millis(200);
 const LONG_PAUSE: Duration = Duration::from_secs(5);
 /// The most transfers of one index that are relearnt at once.
-const CONCURRENT_RECALLS: usize = 16;
+const CONCURRENT_ENTRIES: usize = 16;
 /// The longest time for which a call waits for the coordinator to catch up.
 const CALLER_WAIT: Duration = Duration::from_secs(2);
 /// The time for which a node beyond the majority is awaited.
@@ -81,7 +81,7 @@ impl Requests {
     /// Returns whether the store has the transfers and attempts of enough nodes' indexes.
     pub(in crate::engine) fn has_caught_up(&self) -> bool {
         let holders = self.current_holders();
-        let indexes = self.recalls.indexes.borrow();
+        let indexes = self.relearning.indexes.borrow();
 
         let mut answers = AnswerCount::default();
         for (node, progress) in indexes.iter() {
@@ -94,17 +94,17 @@ impl Requests {
                 _ => {}
             }
         }
-        self.recalls.are_enough(&holders, answers)
+        self.relearning.are_enough(&holders, answers)
     }
 
     fn has_read_index(&self, node: u16) -> bool {
-        matches!(self.recalls.indexes.borrow().get(&node), Some(IndexProgress::Read { .. }))
+        matches!(self.relearning.indexes.borrow().get(&node), Some(IndexProgress::Read { .. }))
     }
 
     /// Records a node's progress. Once its index has been read, that stays so.
     fn note_progress(&self, node: u16, progress: IndexProgress) {
         if !self.has_read_index(node) {
-            self.recalls.indexes.send_modify(|indexes| {
+            self.relearning.indexes.send_modify(|indexes| {
                 indexes.insert(node, progress);
             });
         }
@@ -115,7 +115,7 @@ impl Requests {
     /// # Errors
     /// `UNAVAILABLE`.
     pub(in crate::engine) async fn await_catch_up(&self) -> Result<(), Failure> {
-        let mut changes = self.recalls.indexes.subscribe();
+        let mut changes = self.relearning.indexes.subscribe();
         let caught_up = async { while !self.has_caught_up() && changes.changed().await.is_ok() {} };
         tokio::time::timeout(CALLER_WAIT, caught_up).await.map_err(|_| still_relearning())
     }
@@ -123,8 +123,8 @@ impl Requests {
     /// Follows a node's index in the background for as long as this link lasts.
     pub(in crate::engine) fn follow_index(self: &Arc<Self>, link: Arc<Link>) {
         let node = link.index();
-        self.recalls.first_connection.get_or_init(Instant::now);
-        self.recalls.indexes.send_modify(|indexes| {
+        self.relearning.first_connection.get_or_init(Instant::now);
+        self.relearning.indexes.send_modify(|indexes| {
             indexes.entry(node).or_insert_with(|| IndexProgress::Awaited(Instant::now()));
         });
 
@@ -197,9 +197,9 @@ impl Requests {
 
         let mut missing_before = missing.len();
         missing.retain(|transfer| is_retained(policy.document(), transfer.intent()));
-        for batch in missing.chunks(CONCURRENT_RECALLS) {
-            let recalls = batch.iter().map(|transfer| self.relearn(node, transfer.intent()));
-            for result in join_all(recalls).await {
+        for batch in missing.chunks(CONCURRENT_ENTRIES) {
+            let entries = batch.iter().map(|transfer| self.relearn_entry(node, transfer.intent()));
+            for result in join_all(entries).await {
                 result?;
             }
 
@@ -219,27 +219,27 @@ impl Requests {
         &self,
         listed: &[SignedIntent],
     ) -> Result<Vec<SignedIntent>, Failure> {
-        self.transfers.forgotten(listed.to_vec()).await.map_err(from_store)
+        self.transfers.missing_transfers(listed.to_vec()).await.map_err(from_store)
     }
 
     fn renew_grace_time(&self, node: u16) {
-        let first_connection = self.recalls.first_connection.get();
+        let first_connection = self.relearning.first_connection.get();
         if first_connection.is_some_and(|first| first.elapsed() < RENEWAL_TIME) {
             self.note_progress(node, IndexProgress::Awaited(Instant::now()));
         }
     }
 
     /// Stores what the nodes have under the idempotency key of a listed transfer.
-    async fn relearn(&self, node: u16, listed: &Intent) -> Result<(), Failure> {
+    async fn relearn_entry(&self, node: u16, listed: &Intent) -> Result<(), Failure> {
         let key = IdempotencyKey::of(listed);
         match self.transfers.transfer_by_key(key.clone()).await {
             Ok(stored) => {
-                match self.recall_listed(&stored.request, Some(node)).await.map_err(from_store)? {
-                    RecallOutcome::Settled | RecallOutcome::Replaced => Ok(()),
-                    RecallOutcome::Unsettled => Err(still_relearning()),
+                match self.relearn_listed(&stored.request, Some(node)).await.map_err(from_store)? {
+                    RelearningOutcome::Settled | RelearningOutcome::Replaced => Ok(()),
+                    RelearningOutcome::Unsettled => Err(still_relearning()),
                 }
             }
-            Err(StoreError::NotFound) => self.recall_by_key(&key, Some(node)).await,
+            Err(StoreError::NotFound) => self.relearn_by_key(&key, Some(node)).await,
             Err(StoreError::Archived { .. }) => Ok(()),
             Err(error) => Err(from_store(error)),
         }

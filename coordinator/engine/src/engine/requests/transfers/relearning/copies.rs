@@ -18,7 +18,7 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     ids::request_id_of,
     store::NewRequest,
-    transfer_machine::{RecalledAttempt, TransferRecord, payload_of},
+    transfer_machine::{RelearntAttempt, TransferRecord, payload_of},
 };
 use quorate_policy::{
     evaluate::MAX_SKEW_MS,
@@ -45,7 +45,7 @@ pub(super) struct AuthenticCopy {
 
 /// An attempt to adopt, with the facts that order it among the others.
 struct CandidateAttempt {
-    attempt: RecalledAttempt,
+    attempt: RelearntAttempt,
     /// Whether a former key has signed it, and only dishonest nodes may have it.
     is_doubtful: bool,
     created_ms: u64,
@@ -77,7 +77,7 @@ impl Requests {
         &self,
         transfer: &TransferRecord,
         histories: &Histories,
-    ) -> Vec<RecalledAttempt> {
+    ) -> Vec<RelearntAttempt> {
         let mut candidates = Vec::new();
         for (bytes, signed_rounds) in histories.attempts(transfer.id()) {
             let checked = self.check_attempt_copy(transfer, bytes, &signed_rounds, histories);
@@ -106,7 +106,8 @@ impl Requests {
     ) -> Option<CandidateAttempt> {
         let attempt = SignedIntent::decode(bytes).ok()?;
         let claim = claims_about(transfer, bytes).into_iter().next()?;
-        let is_news = transfer.may_lack_signature(request_id_of(&attempt), self.recalls.started_ms);
+        let is_news =
+            transfer.may_lack_signature(request_id_of(&attempt), self.relearning.started_ms);
         let is_same_wallet = attempt.intent().wallet == transfer.signed.intent().wallet;
         if !is_news || !is_same_wallet {
             return None;
@@ -127,7 +128,7 @@ impl Requests {
 
         let may_be_signed = signed_rounds.contains(&claim.round().into());
         Some(CandidateAttempt {
-            attempt: RecalledAttempt { request: copy.row, claim, may_be_signed },
+            attempt: RelearntAttempt { request: copy.row, claim, may_be_signed },
             is_doubtful,
             created_ms: attempt.intent().created_ms,
         })
@@ -185,7 +186,7 @@ impl Requests {
         let transfer_created_ms = transfer.intent().created_ms;
         let is_attempt = copy != transfer;
         let may_be_lost = histories.may_be_acknowledged(copy_bytes)
-            || (is_attempt && transfer_created_ms < self.recalls.started_ms);
+            || (is_attempt && transfer_created_ms < self.relearning.started_ms);
         if !may_be_lost {
             return false;
         }

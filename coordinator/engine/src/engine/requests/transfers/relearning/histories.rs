@@ -186,7 +186,7 @@ impl Requests {
         }
 
         histories.is_settled = histories.has_answered(listed_by)
-            && self.recalls.are_enough(&histories.holders, histories.answer_count());
+            && self.relearning.are_enough(&histories.holders, histories.answer_count());
         histories
     }
 }
