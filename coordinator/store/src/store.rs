@@ -293,17 +293,6 @@ pub struct Release {
     pub timings_us: BTreeMap<String, u64>,
 }
 
-/// Filter for a list of requests, newest first.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Filter {
-    /// Only requests in this state.
-    pub state: Option<State>,
-    /// Only requests of this wallet.
-    pub wallet: Option<String>,
-    /// Maximum number of requests.
-    pub limit: u32,
-}
-
 /// A notification about another coordinator that shares the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum News {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use coordinator::state::{Event, State};
 use coordinator::store::{
-    Case, Decision, Filter, Judge, Move, NewApproval, NewRequest, Reach, StoreError,
+    Case, Decision, Judge, Move, NewApproval, NewRequest, Reach, StoreError, lists::Query,
 };
 use quorate_proto::v1;
 
@@ -27,10 +27,7 @@ pub(super) async fn a96_the_same_key_and_body_is_one_request_for_ever(backend: &
             assert_eq!(decided.record.status.signature.as_ref(), [5; 64]);
             assert_eq!(decided.record.status.signed_tx.as_ref(), [6; 100]);
         }
-        assert_eq!(
-            store.list(Filter { limit: 10, ..Filter::default() }).await.expect("read").len(),
-            1
-        );
+        assert_eq!(store.page(Query::default()).await.expect("read").requests.len(), 1);
     }
 }
 

@@ -58,7 +58,9 @@ impl TransferStore {
             let sql = "SELECT report FROM allowance_report WHERE wallet = ?";
             let Some(mut row) = db.row(sql, params![wallet])? else { return Ok(false) };
             let report = decode(row.take(0)?)?;
-            if !report.may_revoke || !report.allowances.iter().any(|it| allowance_id(it) == id) {
+            if !report.may_revoke
+                || !report.allowances.iter().any(|allowance| allowance_id(allowance) == id)
+            {
                 return Ok(false);
             }
             let sql = "INSERT INTO revocation (wallet, allowance, person, requested_ms) VALUES (?, ?, ?, ?) \
@@ -75,7 +77,8 @@ fn store(
     report: &v1::AllowanceReport,
     now_ms: u64,
 ) -> Result<Vec<v1::Allowance>, StoreError> {
-    let (wallet, bytes) = (&report.wallet, report.encode_to_vec());
+    let wallet = &report.wallet;
+    let bytes = report.encode_to_vec();
     let sql = "INSERT INTO allowance_report (wallet, issued_ms, report) VALUES (?, ?, ?) ON CONFLICT (wallet) \
         DO UPDATE SET issued_ms = excluded.issued_ms, report = excluded.report \
         WHERE excluded.issued_ms > allowance_report.issued_ms OR allowance_report.issued_ms > ? \
@@ -90,7 +93,7 @@ fn store(
 
     let mut open = Vec::new();
     for id in revocations(db, wallet, now_ms)?.into_keys() {
-        match report.allowances.iter().find(|it| allowance_id(it) == id) {
+        match report.allowances.iter().find(|allowance| allowance_id(allowance) == id) {
             Some(allowance) => open.push(allowance.clone()),
             // It is revoked. The request must not apply to a later grant.
             None => {

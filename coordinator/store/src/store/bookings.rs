@@ -147,9 +147,11 @@ impl Plan {
     /// if no counter applies.
     #[must_use]
     pub fn until_ms(&self, now_ms: u64) -> u64 {
-        let all = self.divisions.iter();
-        let all = all.map(|division| until_ms(&division.meter, now_ms));
-        all.max().unwrap_or_default()
+        self.divisions
+            .iter()
+            .map(|division| until_ms(&division.meter, now_ms))
+            .max()
+            .unwrap_or_default()
     }
 
     /// Returns the nodes that reserve a share on any counter.
@@ -161,7 +163,9 @@ impl Plan {
     /// Returns whether a node reserves a share on every counter on which any node does.
     #[must_use]
     pub fn reserves_everywhere(&self, node: u16) -> bool {
-        self.divisions.iter().all(|it| it.parts.is_empty() || it.parts.contains_key(&node))
+        self.divisions
+            .iter()
+            .all(|division| division.parts.is_empty() || division.parts.contains_key(&node))
     }
 }
 

@@ -5,10 +5,10 @@
 
 mod cursor;
 
-pub use quorate_formats::statement::{KindSum, PaymentReference};
 use std::sync::Arc;
 
 use prost::bytes::Bytes;
+pub use quorate_formats::statement::{KindSum, PaymentReference};
 use quorate_proto::{
     books::{BooksPage, ChainProgress, PageHash, Row, RowKind, SignedAmount},
     v1::{AddressBalances, SignedPage, SignedPages},
@@ -185,11 +185,13 @@ impl TransferStore {
         now_ms: u64,
     ) -> Answer<'_, Result<Option<BooksStatus>, PageRefusal>> {
         Box::pin(async move {
-            let (batch, mut done) = (Arc::new((pages, choice)), 0_usize);
+            let pages = Arc::new(pages);
+            let mut done = 0_usize;
             loop {
-                let batch = Arc::clone(&batch);
+                let pages = Arc::clone(&pages);
+                let choice = choice.clone();
                 let step = self.runner().write(move |db| {
-                    append::step(db, batch.0.get(done..).unwrap_or_default(), &batch.1, now_ms)
+                    append::step(db, pages.get(done..).unwrap_or_default(), &choice, now_ms)
                 });
                 match step.await? {
                     append::Step::Continue { stored } => done = done.saturating_add(stored),

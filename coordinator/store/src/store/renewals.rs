@@ -43,12 +43,12 @@ impl TransferStore {
                 ON CONFLICT (kind, name) DO UPDATE SET version = excluded.version, expires_ms = excluded.expires_ms, \
                 content = excluded.content WHERE excluded.version >= renewal_file.version";
             for file in &files {
-                let (version, expires_ms) = (to_sql(file.version)?, to_sql(file.expires_ms)?);
+                let version = to_sql(file.version)?;
+                let expires_ms = to_sql(file.expires_ms)?;
                 let kind = file.kind.as_str();
                 db.change(sql, params![kind, file.name, version, expires_ms, file.content])?;
             }
-            db.change("DELETE FROM renewal_file WHERE expires_ms <= ?", params![to_sql(now_ms)?])?;
-            Ok(())
+            db.change("DELETE FROM renewal_file WHERE expires_ms <= ?", params![to_sql(now_ms)?])
         };
         self.runner().write(write)
     }
@@ -73,8 +73,8 @@ impl TransferStore {
     pub fn renewal_requests(&self, limit: usize, now_ms: u64) -> Answer<'_, Vec<String>> {
         let read = move |db: &dyn Database| {
             let sql = "SELECT content FROM renewal_file WHERE kind = ? AND expires_ms > ? ORDER BY name LIMIT ?";
-            let (kind, limit) = (RenewalKind::Request.as_str(), to_sql(limit as u64)?);
-            let rows = db.rows(sql, params![kind, to_sql(now_ms)?, limit])?;
+            let kind = RenewalKind::Request.as_str();
+            let rows = db.rows(sql, params![kind, to_sql(now_ms)?, to_sql(limit as u64)?])?;
             rows.into_iter().map(|mut row| row.take(0)).collect()
         };
         self.runner().read(read)

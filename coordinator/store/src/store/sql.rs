@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
+use quorate_policy::amount::Amount;
 
 use super::{RequestId, StoreError};
 use crate::ids::TransferId;
@@ -16,13 +17,9 @@ use crate::ids::TransferId;
 /// A statement parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Param<'a> {
-    /// SQL `NULL`.
     Null,
-    /// A signed number.
     Number(i64),
-    /// Text.
     Text(&'a str),
-    /// Bytes.
     Bytes(&'a [u8]),
 }
 
@@ -40,13 +37,9 @@ impl Param<'_> {
 /// A column value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Value {
-    /// SQL `NULL`.
     Null,
-    /// A signed number.
     Number(i64),
-    /// Text.
     Text(String),
-    /// Bytes.
     Bytes(Vec<u8>),
 }
 
@@ -196,6 +189,12 @@ impl Column for [u8; 32] {
     }
 }
 
+impl Column for Amount {
+    fn read(value: Value) -> Option<Self> {
+        <[u8; 32]>::read(value).map(Self::from_be_bytes)
+    }
+}
+
 impl Column for RequestId {
     fn read(value: Value) -> Option<Self> {
         <[u8; 32]>::read(value).map(Self::from_bytes)
@@ -231,9 +230,8 @@ impl Row {
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if it is missing or has another type.
-    pub(super) fn take<T: Column>(&mut self, place: usize) -> Result<T, StoreError> {
-        let value = self.0.get_mut(place);
-        let value = value.map(|value| core::mem::replace(value, Value::Null));
+    pub(super) fn take<T: Column>(&mut self, index: usize) -> Result<T, StoreError> {
+        let value = self.0.get_mut(index).map(|value| core::mem::replace(value, Value::Null));
         value.and_then(T::read).ok_or(StoreError::Damaged("a column has an unexpected type"))
     }
 
@@ -241,8 +239,8 @@ impl Row {
     ///
     /// # Errors
     /// As [`Row::take`].
-    pub(super) fn count(&mut self, place: usize) -> Result<u64, StoreError> {
-        from_sql(self.take(place)?)
+    pub(super) fn count(&mut self, index: usize) -> Result<u64, StoreError> {
+        from_sql(self.take(index)?)
     }
 }
 

@@ -10,9 +10,9 @@ use quorate_policy::{
 };
 
 use super::{
-    Answer, Decided, Divided, EventRow, EvidenceRow, FailedSet, Filter, Judge, Judgement,
-    KeyOrderRow, KeyRow, KeyStep, Move, NewApproval, NewRequest, News, OrderRow, PolicyRow, Reach,
-    Record, RequestId, SharingRow, Store, StoreError,
+    Answer, Decided, Divided, EventRow, EvidenceRow, FailedSet, Judge, Judgement, KeyOrderRow,
+    KeyRow, KeyStep, Move, NewApproval, NewRequest, News, OrderRow, PolicyRow, Reach, Record,
+    RequestId, SharingRow, Store, StoreError,
     bookings::Told,
     lists::{Page, Query},
     postgres::Peers,
@@ -30,7 +30,10 @@ mod debit_versions;
 mod duplicates;
 mod earlier;
 pub(super) mod event_table;
+mod evidence;
+mod governance;
 mod hashes;
+mod key_generations;
 mod ledger;
 mod legacy;
 pub(super) mod lifecycle;
@@ -41,7 +44,6 @@ mod read_cache;
 mod refunds;
 pub(super) mod requests;
 mod reservations;
-mod rows;
 pub(super) mod search;
 mod sign_counts;
 pub(super) mod transfers;
@@ -49,6 +51,11 @@ pub(super) mod transfers;
 /// Returns whether a query has any rows.
 fn exists(db: &dyn Database, sql: &str, values: &[Param<'_>]) -> Result<bool, StoreError> {
     Ok(db.row(sql, values)?.is_some())
+}
+
+/// Parses a JSON list of node numbers.
+fn parse_nodes(text: &str) -> Result<Vec<u16>, StoreError> {
+    serde_json::from_str(text).map_err(|_| StoreError::Damaged("a list of nodes cannot be decoded"))
 }
 
 impl Store {
@@ -191,7 +198,7 @@ impl Store {
         today: BTreeSet<u16>,
         now_ms: u64,
     ) -> Answer<'_, Vec<(u64, BTreeSet<u16>)>> {
-        self.runner.write(move |db| rows::node_sets(db, today, now_ms))
+        self.runner.write(move |db| governance::node_sets(db, today, now_ms))
     }
 
     /// One request.
@@ -206,11 +213,6 @@ impl Store {
         queries: Vec<ConflictQuery>,
     ) -> Answer<'_, Vec<Vec<ConflictingRequest>>> {
         self.runner.read(move |db| queries.iter().map(|query| conflicts::find(db, query)).collect())
-    }
-
-    /// Requests, newest first.
-    pub fn list(&self, filter: Filter) -> Answer<'_, Vec<Record>> {
-        self.runner.read(move |db| pages::list(db, &filter))
     }
 
     /// Returns one page of requests, newest first. Reads only the rows that it needs.
@@ -274,19 +276,19 @@ impl Store {
     /// Every accepted policy document, in the order of acceptance.
     pub fn policies(&self) -> Answer<'_, Vec<PolicyRow>> {
         let without_acceptance = |rows: Vec<_>| rows.into_iter().map(|(row, _)| row).collect();
-        self.runner.read(move |db| rows::policies(db).map(without_acceptance))
+        self.runner.read(move |db| governance::policies(db).map(without_acceptance))
     }
 
     /// Stores a policy document with its encoded
     /// [`Acceptance`](quorate_policy::records::Acceptance), replacing an earlier acceptance.
     pub fn accept_policy(&self, row: PolicyRow, acceptance: Bytes) -> Answer<'_, ()> {
-        self.runner.write(move |db| rows::add_policy(db, row, acceptance))
+        self.runner.write(move |db| governance::add_policy(db, row, acceptance))
     }
 
     /// As [`Store::policies`], each with its encoded acceptance; that is empty if an earlier
     /// release stored the document.
     pub fn accepted_policies(&self) -> Answer<'_, Vec<(PolicyRow, Bytes)>> {
-        self.runner.read(rows::policies)
+        self.runner.read(governance::policies)
     }
 
     /// Updates the proposals and statements that await their quorum, and deletes expired ones. This
@@ -312,28 +314,28 @@ impl Store {
 
     /// Stores an accepted governance action, such as a freeze or unfreeze.
     pub fn add_order(&self, row: OrderRow, kind: &'static str) -> Answer<'_, ()> {
-        self.runner.write(move |db| rows::add_order(db, row, kind))
+        self.runner.write(move |db| governance::add_order(db, row, kind))
     }
 
     /// Returns every governance action, oldest first.
     pub fn orders(&self) -> Answer<'_, Vec<OrderRow>> {
-        self.runner.read(rows::orders)
+        self.runner.read(governance::orders)
     }
 
     /// Begins a key generation.
     pub fn add_key(&self, row: KeyRow) -> Answer<'_, ()> {
-        self.runner.write(move |db| rows::add_key(db, &row))
+        self.runner.write(move |db| key_generations::add_key(db, &row))
     }
 
     /// Advances a key generation; [`StoreError::NotFound`] if it is not at the step's starting
     /// stage.
     pub fn step_key(&self, request_id: [u8; 32], step: KeyStep, now_ms: u64) -> Answer<'_, KeyRow> {
-        self.runner.write(move |db| rows::step_key(db, &request_id, &step, now_ms))
+        self.runner.write(move |db| key_generations::step_key(db, &request_id, &step, now_ms))
     }
 
     /// Every key generation, oldest first.
     pub fn keys(&self) -> Answer<'_, Vec<KeyRow>> {
-        self.runner.read(rows::keys)
+        self.runner.read(key_generations::keys)
     }
 
     /// Stores the signature counter of a verified assertion if it is the passkey's highest. Returns
@@ -354,12 +356,12 @@ impl Store {
 
     /// Stores evidence against a node.
     pub fn add_evidence(&self, row: EvidenceRow) -> Answer<'_, ()> {
-        self.runner.write(move |db| rows::add_evidence(db, &row))
+        self.runner.write(move |db| evidence::add(db, &row))
     }
 
     /// All evidence, oldest first.
     pub fn evidence(&self) -> Answer<'_, Vec<EvidenceRow>> {
-        self.runner.read(rows::evidence)
+        self.runner.read(evidence::all)
     }
 
     /// Inserts or replaces a key operation.
@@ -404,12 +406,12 @@ impl Store {
         request: Option<RequestId>,
         now_ms: u64,
     ) -> Answer<'_, u32> {
-        self.runner.write(move |db| rows::count_failure(db, &signers, request, now_ms))
+        self.runner.write(move |db| evidence::count_failure(db, &signers, request, now_ms))
     }
 
     /// Returns every signer set that has produced invalid signatures.
     pub fn failed_sets(&self) -> Answer<'_, Vec<FailedSet>> {
-        self.runner.read(rows::failed_sets)
+        self.runner.read(evidence::failed_sets)
     }
 
     /// Appends to the event table.
@@ -437,6 +439,12 @@ impl Store {
 
     /// Counts a process start and returns its unique number, from 1.
     pub fn begin(&self, now_ms: u64) -> Answer<'_, u64> {
-        self.runner.write(move |db| rows::begin(db, now_ms))
+        self.runner.write(move |db| {
+            let sql = "INSERT INTO meta (name, value) VALUES ('starts', 1) \
+                ON CONFLICT (name) DO UPDATE SET value = meta.value + 1 RETURNING value";
+            let count = db.row(sql, params![])?.ok_or(StoreError::NotFound)?.count(0)?;
+            event_table::append(db, "start", None, &serde_json::json!({ "count": count }), now_ms)?;
+            Ok(count)
+        })
     }
 }

@@ -29,9 +29,7 @@ impl SignatureStatus {
             Self::Unsigned => None,
         }
     }
-}
 
-impl SignatureStatus {
     /// A failed request stays debited until the nodes have proved that no share left.
     pub(super) const fn of(state: State, is_debited: bool) -> Self {
         match state {

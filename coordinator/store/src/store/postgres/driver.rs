@@ -25,7 +25,7 @@ pub(super) enum Statement {
     /// A statement that the server keeps for this connection.
     Prepared(tokio_postgres::Statement),
     /// A text and its parameter types. Behind a pooler, each execution sends them again.
-    Unnamed(Arc<(String, Vec<Type>)>),
+    Unnamed { text: Arc<str>, types: Arc<[Type]> },
 }
 
 /// The result of a statement.
@@ -59,7 +59,7 @@ impl Driver {
         let prepared = self.connection.call(async |client| client.prepare(&text).await)?;
         // Dropping the prepared statement closes it while the transaction is still open.
         let statement = if self.is_pooled {
-            Statement::Unnamed(Arc::new((text, prepared.params().to_vec())))
+            Statement::Unnamed { text: text.into(), types: prepared.params().into() }
         } else {
             Statement::Prepared(prepared)
         };
@@ -85,8 +85,7 @@ async fn execute(client: &Client, statement: &Statement, values: &[Value]) -> Re
             return Ok(Reply::default());
         }
         Statement::Prepared(prepared) => client.query_raw(prepared, values).await?,
-        Statement::Unnamed(unnamed) => {
-            let (text, types) = &**unnamed;
+        Statement::Unnamed { text, types } => {
             client.query_typed_raw(text, values.zip(types.iter().cloned())).await?
         }
     };
@@ -116,6 +115,7 @@ fn translate(sql: &str) -> String {
             out.push_str(&next.to_string());
         }
     }
+
     while let Some((before, after)) = out.split_once(" INDEXED BY ") {
         let after = after.split_once(' ').map_or("", |(_, after)| after);
         out = format!("{before} {after}");

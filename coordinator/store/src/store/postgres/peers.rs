@@ -3,7 +3,6 @@
 //! Its queries use unnamed statements, which work through a connection pooler also outside a
 //! transaction.
 
-use parking_lot::Mutex;
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::{
@@ -53,7 +52,7 @@ pub(in crate::store) struct Peers {
     /// Closing this queue ends the thread.
     news: tokio::sync::Mutex<mpsc::Receiver<News>>,
     is_leader: Arc<AtomicBool>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    thread: Option<JoinHandle<()>>,
 }
 
 impl Peers {
@@ -63,7 +62,7 @@ impl Peers {
         let mut watcher = Watcher {
             address: address.clone(),
             number,
-            seen: 0,
+            last_seq: None,
             alive: BTreeSet::new(),
             last_heartbeat: Instant::now(),
             backlog: VecDeque::new(),
@@ -71,16 +70,12 @@ impl Peers {
             is_leader: Arc::clone(&is_leader),
         };
         // No event is missed from here on; the engine reads the earlier state when it starts.
-        let session = watcher.connect(true)?;
+        let session = watcher.connect()?;
         let thread = std::thread::Builder::new()
             .name("peers".into())
             .spawn(move || watcher.run(session))
             .map_err(|error| StoreError::Unavailable(error.to_string()))?;
-        Ok(Self {
-            news: tokio::sync::Mutex::new(news),
-            is_leader,
-            thread: Mutex::new(Some(thread)),
-        })
+        Ok(Self { news: tokio::sync::Mutex::new(news), is_leader, thread: Some(thread) })
     }
 
     /// Waits for the next notification.
@@ -99,8 +94,7 @@ impl Peers {
 impl Drop for Peers {
     fn drop(&mut self) {
         self.news.get_mut().close();
-        let thread = self.thread.lock().take();
-        if thread.is_some_and(|thread| thread.join().is_err()) {
+        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
             log::error!("the thread that watches other coordinators panicked");
         }
     }
@@ -109,8 +103,8 @@ impl Drop for Peers {
 struct Watcher {
     address: Address,
     number: i64,
-    /// Sequence number of the last event read.
-    seen: i64,
+    /// The number of the last event read; `None` before the first connection.
+    last_seq: Option<i64>,
     /// The other live coordinators.
     alive: BTreeSet<i64>,
     /// Time of this coordinator's last heartbeat.
@@ -123,7 +117,7 @@ struct Watcher {
 
 impl Watcher {
     /// Connects, and on the first connection starts at the latest event.
-    fn connect(&mut self, first: bool) -> Result<Session, StoreError> {
+    fn connect(&mut self) -> Result<Session, StoreError> {
         let session = self.address.connect(CALL_TIMEOUT)?;
         let last: i64 = call(&session.connection, async |client| {
             if !session.is_pooled {
@@ -133,11 +127,12 @@ impl Watcher {
         })?;
 
         // A server that resumes from a VM snapshot keeps its identity.
-        if last < self.seen {
+        let has_lost_commits = self.last_seq.is_some_and(|seq| last < seq);
+        if has_lost_commits {
             self.address.require_restart(&session.connection, "the server has lost commits");
         }
-        if first || last < self.seen {
-            self.seen = last;
+        if has_lost_commits || self.last_seq.is_none() {
+            self.last_seq = Some(last);
         }
         self.heartbeat(&session.connection)?;
         Ok(session)
@@ -146,7 +141,7 @@ impl Watcher {
     fn run(mut self, session: Session) {
         let mut session = Some(session);
         while !self.out.is_closed() && self.address.check_pin().is_ok() {
-            let open = session.take().map_or_else(|| self.connect(false), Ok);
+            let open = session.take().map_or_else(|| self.connect(), Ok);
             match open.and_then(|open| self.watch_once(&open).map(|()| open)) {
                 Ok(open) => session = Some(open),
                 Err(error) => {
@@ -209,11 +204,12 @@ impl Watcher {
     async fn read_page(&mut self, client: &Client) -> Result<usize, Error> {
         let query =
             "SELECT seq, kind, request, author FROM event WHERE seq > $1 ORDER BY seq LIMIT $2";
-        let steps =
-            client.query_typed(query, &[(&self.seen, Type::INT8), (&STEPS, Type::INT8)]).await?;
+        let steps = client
+            .query_typed(query, &[(&self.last_seq, Type::INT8), (&STEPS, Type::INT8)])
+            .await?;
 
         for step in &steps {
-            self.seen = step.try_get(0)?;
+            self.last_seq = Some(step.try_get(0)?);
             let author: i64 = step.try_get(3)?;
             if author == self.number {
                 continue;

@@ -36,7 +36,8 @@ pub(super) fn ended(
     limit: u32,
     bytes: usize,
 ) -> Result<Vec<Record>, StoreError> {
-    let (mut found, mut bytes_left) = (Vec::new(), bytes);
+    let mut found = Vec::new();
+    let mut bytes_left = bytes;
     for mut row in db.rows(ENDED, params![to_sql(before_ms)?, limit])? {
         let record = load(db, row.take(0)?)?;
         let size = record.status.encoded_len();
@@ -90,7 +91,7 @@ const EMPTIED: &str =
     "UPDATE request SET signed_intent = ?3, detail = ?3, archived_ms = ?2 WHERE id = ?1";
 
 fn strip(db: &dyn Database, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
-    for table in [
+    for sql in [
         "DELETE FROM approval WHERE request = ?",
         "DELETE FROM receipt WHERE request = ?",
         "DELETE FROM request_hash WHERE request = ?",
@@ -99,15 +100,15 @@ fn strip(db: &dyn Database, id: RequestId, now_ms: u64) -> Result<(), StoreError
         "DELETE FROM transfer_link WHERE linked = ?",
         "DELETE FROM payment WHERE number = (SELECT rowid FROM request WHERE id = ?)",
     ] {
-        db.change(table, params![id.as_bytes()])?;
+        db.change(sql, params![id.as_bytes()])?;
     }
+
     let smaller = match db.kind() {
         Kind::Sqlite => REPLACED,
         Kind::Postgres => EMPTIED,
     };
     let nothing: &[u8] = &[];
-    db.change(smaller, params![id.as_bytes(), to_sql(now_ms)?, nothing])?;
-    Ok(())
+    db.change(smaller, params![id.as_bytes(), to_sql(now_ms)?, nothing])
 }
 
 pub(super) fn forget(
@@ -124,13 +125,13 @@ pub(super) fn forget(
     let count = rows.len();
     for mut row in rows {
         let id: RequestId = row.take(0)?;
-        for table in [
+        for sql in [
             "DELETE FROM debit WHERE request = ?",
             "DELETE FROM spent WHERE request = ?",
             "DELETE FROM held WHERE request = ?",
             "DELETE FROM debit_version WHERE request = ?",
         ] {
-            db.change(table, params![id.as_bytes()])?;
+            db.change(sql, params![id.as_bytes()])?;
         }
         delete(db, id)?;
     }

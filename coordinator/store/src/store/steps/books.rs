@@ -1,4 +1,7 @@
 //! The steps of the books, and the encodings that their tables share.
+//!
+//! An *account* is one address with one asset, and a *total* is one wallet with one asset on one
+//! chain. The id of each is the number of its first row.
 
 use quorate_proto::books::{MAX_PAGE_BYTES, SignedAmount};
 use sha2::{Digest as _, Sha256};
@@ -46,8 +49,10 @@ fn lookup_key(text: &str) -> Vec<u8> {
 
 /// Splits a valid wallet selector into the wallet's id and the `child` column.
 fn split_selector(selector: &str) -> (&str, i64) {
-    let parts = selector.split_once('/');
-    parts.map_or((selector, NO_CHILD), |(id, child)| (id, child.parse().unwrap_or(i64::MAX)))
+    match selector.split_once('/') {
+        Some((id, child)) => (id, child.parse().unwrap_or(i64::MAX)),
+        None => (selector, NO_CHILD),
+    }
 }
 
 fn join_selector(wallet: String, child: i64) -> String {

@@ -68,8 +68,9 @@ pub(super) fn find(
             }
         }
     }
+
     let mut found: Vec<_> = rows.into_iter().map(read).collect::<Result<_, _>>()?;
-    found.sort_by_key(|one| (Reverse(one.signature), one.place));
+    found.sort_by_key(|request| (Reverse(request.signature), request.place));
     found.dedup();
     found.truncate(MAX_CONFLICTS);
     Ok(found)

@@ -8,7 +8,11 @@ use std::collections::BTreeMap;
 use quorate_policy::amount::Amount;
 
 use super::{
-    Database, RequestId, StoreError, ledger::View, params, read_cache::BoundQuery, to_sql,
+    Database, RequestId, StoreError,
+    ledger::{View, WindowTotal},
+    params,
+    read_cache::BoundQuery,
+    to_sql,
 };
 
 /// Lists a request and its predecessor, if it has one. Call it before the request updates `held`.
@@ -46,22 +50,24 @@ impl View<'_> {
         scope: &str,
         own_version: Option<[u8; 32]>,
         since_ms: u64,
-    ) -> Result<(Amount, u64), StoreError> {
-        let (mut sum, mut count) = self.window(scope, since_ms)?;
+    ) -> Result<WindowTotal, StoreError> {
+        let mut total = self.window(scope, since_ms)?;
         let mut largest: BTreeMap<[u8; 32], Amount> = BTreeMap::new();
         for (version, amount) in self.versioned_debits(scope, own_version, since_ms)? {
             let excess = if Some(version) == own_version {
                 amount
             } else if let Some(known) = largest.get_mut(&version) {
-                core::mem::replace(known, amount.max(*known)).min(amount)
+                let smaller = amount.min(*known);
+                *known = amount.max(*known);
+                smaller
             } else {
                 largest.insert(version, amount);
                 continue;
             };
-            sum = sum.saturating_sub(excess);
-            count = count.saturating_sub(1);
+            total.sum = total.sum.saturating_sub(excess);
+            total.count = total.count.saturating_sub(1);
         }
-        Ok((sum, count))
+        Ok(total)
     }
 
     /// Returns version and amount of each debit in the window that shares its version with another
@@ -84,8 +90,8 @@ impl View<'_> {
         ))?;
         let mut debits = Vec::new();
         for mut row in rows {
-            if let Some(amount) = row.take::<Option<[u8; 32]>>(1)? {
-                debits.push((row.take(0)?, Amount::from_be_bytes(amount)));
+            if let Some(amount) = row.take::<Option<Amount>>(1)? {
+                debits.push((row.take(0)?, amount));
             }
         }
         Ok(debits)

@@ -20,7 +20,7 @@ struct Predecessors {
     approved: Option<Record>,
 }
 
-fn replaced_by(record: &Record) -> Option<RequestId> {
+fn predecessor_of(record: &Record) -> Option<RequestId> {
     let id = <[u8; 32]>::try_from(record.status.replaces.as_ref()).ok()?;
     Some(RequestId::from_bytes(id))
 }
@@ -30,7 +30,7 @@ impl View<'_> {
     /// as the one replaced.
     pub(super) fn replaced(&self, uses: &[ConflictKey], now_ms: u64) -> Option<EarlierRequest> {
         let digests = Vec::from_iter(uses.iter().map(ConflictKey::digest));
-        let found = self.or_full(self.find(&digests, now_ms), None)?;
+        let found = self.or_on_error(self.find(&digests, now_ms), None)?;
         self.replaces.replace(Some(found.newest));
         let record = found.approved?;
         let signed = SignedIntent::decode(&record.status.signed_intent).ok()?;
@@ -53,34 +53,10 @@ impl View<'_> {
     }
 
     fn find(&self, uses: &[[u8; 32]], now_ms: u64) -> Result<Option<Predecessors>, StoreError> {
-        if uses.is_empty() {
-            return Ok(None);
-        }
+        let Some(newest) = self.newest_predecessor(uses, now_ms)? else { return Ok(None) };
 
-        let mut newest = None;
-        for key in uses {
-            newest = self.held(key, now_ms)?;
-            if newest.is_some() {
-                break;
-            }
-        }
-
-        // Once this request holds the conflict keys itself, only its own record names its
-        // predecessor.
-        let newest = match newest {
-            Some((id, _)) => Some(id),
-            None if self.is_new => None,
-            None => match requests::load(self.db, self.own) {
-                Ok(own) => replaced_by(&own),
-                Err(StoreError::NotFound) => None,
-                Err(error) => return Err(error),
-            },
-        };
-        let Some(newest) = newest else {
-            return Ok(None);
-        };
-
-        let (mut next, mut approved) = (Some(newest), None::<Record>);
+        let mut approved: Option<Record> = None;
+        let mut next = Some(newest);
         for _ in 0..VERSIONS {
             let Some(id) = next else { break };
             let record = match requests::load(self.db, id) {
@@ -88,14 +64,38 @@ impl View<'_> {
                 Err(StoreError::Archived { .. }) => break,
                 record => record?,
             };
-            next = replaced_by(&record);
-            let best = approved.as_ref().map_or(0, |best| best.approvals.len());
+            next = predecessor_of(&record);
+
             let fits = record.status.signed_intent.len() <= MAX_INTENT;
-            if fits && (approved.is_none() || record.approvals.len() > best) {
+            let has_most =
+                approved.as_ref().is_none_or(|best| record.approvals.len() > best.approvals.len());
+            if fits && has_most {
                 approved = Some(record);
             }
         }
-
         Ok(Some(Predecessors { newest, approved }))
+    }
+
+    fn newest_predecessor(
+        &self,
+        uses: &[[u8; 32]],
+        now_ms: u64,
+    ) -> Result<Option<RequestId>, StoreError> {
+        for key in uses {
+            if let Some(holder) = self.held(key, now_ms)? {
+                return Ok(Some(holder.id));
+            }
+        }
+        if uses.is_empty() || self.is_new {
+            return Ok(None);
+        }
+
+        // Once this request holds the conflict keys itself, only its own record names its
+        // predecessor.
+        match requests::load(self.db, self.own) {
+            Ok(own) => Ok(predecessor_of(&own)),
+            Err(StoreError::NotFound) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 }

@@ -10,8 +10,10 @@ use super::{Database, RequestId, StoreError, params};
 /// Returns the hash of a request's signed transaction. A signed message has none.
 pub(super) fn of(intent: &Intent, signed_tx: &[u8]) -> Option<String> {
     let chain = Chain::parse(&intent.chain).ok()?;
-    let is_transaction = !is_message(chain.family(), transaction_of(&intent.raw_tx));
-    transaction_hash(chain, signed_tx).filter(|_| is_transaction)
+    if is_message(chain.family(), transaction_of(&intent.raw_tx)) {
+        return None;
+    }
+    transaction_hash(chain, signed_tx)
 }
 
 /// Returns the spelling in the index: hexadecimal hashes in lower case and without `0x`.

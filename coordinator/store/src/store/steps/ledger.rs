@@ -1,4 +1,7 @@
 //! The ledger of debits: window sums, and the only code that adds debits.
+//!
+//! The debits of each *scope*, such as one wallet's asset, are numbered by `seq` and carry a running
+//! `total`. The sum of a window therefore takes only its first and last rows.
 
 use core::cell::RefCell;
 use std::collections::BTreeMap;
@@ -25,6 +28,8 @@ pub(super) struct View<'c> {
     pub(super) own: RequestId,
     /// Whether the request is being submitted, so that its record names no predecessor.
     pub(super) is_new: bool,
+    /// Whether it is a transfer whose own attempt already counts against the limits.
+    pub(super) has_reserved_attempt: bool,
     /// The judge's split of the request.
     pub(super) plan: RefCell<Option<Plan>>,
     /// The request that this one replaces, if the judge looked it up.
@@ -42,8 +47,25 @@ pub(super) struct Findings {
     pub(super) conflict_keys: Vec<[u8; 32]>,
 }
 
-/// The request that holds a conflict key, and its version if known.
-pub(super) type Holder = (RequestId, Option<[u8; 32]>);
+/// The request that holds a conflict key.
+pub(super) struct Holder {
+    pub(super) id: RequestId,
+    version: Option<[u8; 32]>,
+}
+
+/// The debits of one scope in a window.
+#[derive(Clone, Copy)]
+pub(super) struct WindowTotal {
+    pub(super) sum: Amount,
+    pub(super) count: u64,
+}
+
+impl WindowTotal {
+    const EXHAUSTED: Self = Self { sum: Amount::MAX, count: u64::MAX };
+}
+
+/// Stands for the other request after a read error, so that the judge sees a conflict.
+const UNKNOWN_REQUEST: RequestId = RequestId::from_bytes([0; 32]);
 
 impl<'c> View<'c> {
     pub(super) const fn new(db: &'c dyn Database, own: RequestId) -> Self {
@@ -52,6 +74,7 @@ impl<'c> View<'c> {
             reads: ReadCache::new(db),
             own,
             is_new: false,
+            has_reserved_attempt: false,
             plan: RefCell::new(None),
             replaces: RefCell::new(None),
             conflict_keys: RefCell::new(Vec::new()),
@@ -69,19 +92,22 @@ impl<'c> View<'c> {
 
     /// Returns the judge's findings, or the first error that occurred while the view was used.
     pub(super) fn finish(self) -> Result<Findings, StoreError> {
-        let found = Findings {
+        if let Some(error) = self.failure.into_inner() {
+            return Err(error);
+        }
+        Ok(Findings {
             is_new: self.is_new,
             plan: self.plan.into_inner(),
             replaces: self.replaces.into_inner(),
             conflict_keys: self.conflict_keys.into_inner(),
-        };
-        self.failure.into_inner().map_or(Ok(found), Err)
+        })
     }
 
-    pub(super) fn or_full<T>(&self, result: Result<T, StoreError>, full: T) -> T {
+    /// Returns `fallback` in place of an error, which a judge cannot handle, and keeps the error.
+    pub(super) fn or_on_error<T>(&self, result: Result<T, StoreError>, fallback: T) -> T {
         result.unwrap_or_else(|error| {
             self.failure.borrow_mut().get_or_insert(error);
-            full
+            fallback
         })
     }
 
@@ -91,8 +117,8 @@ impl<'c> View<'c> {
         self.reads.prefetch(first_debit_query(scope, to_sql(since_ms)?))
     }
 
-    /// Sum and number of entries of a scope with `at_ms >= since_ms`, the request's own left out.
-    pub(super) fn window(&self, scope: &str, since_ms: u64) -> Result<(Amount, u64), StoreError> {
+    /// Adds up the debits of a scope since a time, without the request's own.
+    pub(super) fn window(&self, scope: &str, since_ms: u64) -> Result<WindowTotal, StoreError> {
         let since = to_sql(since_ms)?;
         self.prefetch_window(scope, since_ms)?;
         let last = LastDebit::read(self.reads.rows(last_debit_query(scope))?)?;
@@ -100,15 +126,16 @@ impl<'c> View<'c> {
         // Rows before the window may be deleted, so derive the earlier total from the window's
         // first row.
         let Some(mut first) = self.reads.row(first_debit_query(scope, since))? else {
-            return Ok((Amount::ZERO, 0));
+            return Ok(WindowTotal { sum: Amount::ZERO, count: 0 });
         };
 
-        let (first_seq, amount, total) = (first.count(0)?, first.take(1)?, first.take(2)?);
-        let before = minus(Amount::from_be_bytes(total), Amount::from_be_bytes(amount))?;
+        let first_seq = first.count(0)?;
+        let first_amount = first.take(1)?;
+        let before = minus(first.take(2)?, first_amount)?;
         let mut sum = minus(last.total, before)?;
-        let mut entries = last.seq.saturating_add(1).checked_sub(first_seq).ok_or(BACKWARDS)?;
+        let mut count = last.seq.saturating_add(1).checked_sub(first_seq).ok_or(BACKWARDS)?;
         if self.is_new {
-            return Ok((sum, entries));
+            return Ok(WindowTotal { sum, count });
         }
 
         let own = self.reads.rows(BoundQuery::new(
@@ -116,10 +143,10 @@ impl<'c> View<'c> {
             params![self.own.as_bytes(), scope, since],
         ))?;
         for mut row in own {
-            sum = minus(sum, Amount::from_be_bytes(row.take(0)?))?;
-            entries = entries.checked_sub(1).ok_or(BACKWARDS)?;
+            sum = minus(sum, row.take(0)?)?;
+            count = count.checked_sub(1).ok_or(BACKWARDS)?;
         }
-        Ok((sum, entries))
+        Ok(WindowTotal { sum, count })
     }
 
     /// Selects the other request that holds a conflict key.
@@ -134,7 +161,7 @@ impl<'c> View<'c> {
             return Ok(None);
         };
         if is_held(held.count(1)?, now_ms) {
-            Ok(Some((held.take(0)?, held.take(2)?)))
+            Ok(Some(Holder { id: held.take(0)?, version: held.take(2)? }))
         } else {
             Ok(None)
         }
@@ -146,7 +173,7 @@ impl<'c> View<'c> {
 /// count the whole amount.
 pub(super) fn recorded(amount: Amount) -> Amount {
     let mut cap = [0xff; 32];
-    cap.iter_mut().take(8).for_each(|byte| *byte = 0);
+    cap[..8].fill(0);
     amount.min(Amount::from_be_bytes(cap))
 }
 
@@ -180,11 +207,7 @@ impl LastDebit {
         let Some(mut row) = rows.pop() else {
             return Ok(Self { seq: 0, at_ms: 0, total: Amount::ZERO });
         };
-        Ok(Self {
-            seq: row.count(0)?,
-            at_ms: row.count(1)?,
-            total: Amount::from_be_bytes(row.take(2)?),
-        })
+        Ok(Self { seq: row.count(0)?, at_ms: row.count(1)?, total: row.take(2)? })
     }
 }
 
@@ -193,7 +216,13 @@ pub(super) struct NewDebits<'db> {
     db: &'db dyn Database,
     id: RequestId,
     existing: Deferred<'db, Option<Row>>,
-    scopes: Vec<(String, Amount, Deferred<'db, LastDebit>)>,
+    scopes: Vec<ScopeDebit<'db>>,
+}
+
+struct ScopeDebit<'db> {
+    scope: String,
+    amount: Amount,
+    last: Deferred<'db, LastDebit>,
 }
 
 impl<'db> NewDebits<'db> {
@@ -208,7 +237,7 @@ impl<'db> NewDebits<'db> {
         for (scope, amount) in per_scope(debits) {
             let scope = scope.to_string();
             let last = last_debit_query(&scope).ask(db)?.and_then(LastDebit::read);
-            scopes.push((scope, recorded(amount), last));
+            scopes.push(ScopeDebit { scope, amount: recorded(amount), last });
         }
         Ok(Self { db, id, existing, scopes })
     }
@@ -228,7 +257,7 @@ impl<'db> NewDebits<'db> {
         }
 
         duplicates::record(db, id, raw_hash, uses)?;
-        for (scope, amount, last) in scopes {
+        for ScopeDebit { scope, amount, last } in scopes {
             let last = last.wait()?;
             let total = match last.total.checked_add(amount) {
                 Some(total) => total,
@@ -256,16 +285,17 @@ pub(super) fn undo(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     let own =
         db.rows("SELECT scope, seq, amount FROM debit WHERE request = ?", params![id.as_bytes()])?;
     for mut row in own {
-        let (scope, seq): (String, i64) = (row.take(0)?, row.take(1)?);
+        let scope: String = row.take(0)?;
+        let seq: i64 = row.take(1)?;
         db.change("DELETE FROM debit WHERE scope = ? AND seq = ?", params![scope, seq])?;
-        close_gap(db, &scope, seq, Amount::from_be_bytes(row.take(2)?))?;
+        close_gap(db, &scope, seq, row.take(2)?)?;
     }
-    for table in [
+    for sql in [
         "DELETE FROM spent WHERE request = ?",
         "DELETE FROM held WHERE request = ?",
         "DELETE FROM debit_version WHERE request = ?",
     ] {
-        db.change(table, params![id.as_bytes()])?;
+        db.change(sql, params![id.as_bytes()])?;
     }
     Ok(())
 }
@@ -278,7 +308,7 @@ fn close_gap(db: &dyn Database, scope: &str, gone: i64, amount: Amount) -> Resul
     )?;
     for mut row in later {
         let seq: i64 = row.take(0)?;
-        let total = minus(Amount::from_be_bytes(row.take(1)?), amount)?;
+        let total = minus(row.take(1)?, amount)?;
         let next = seq.checked_sub(1).ok_or(BACKWARDS)?;
         db.change(
             "UPDATE debit SET seq = ?, total = ? WHERE scope = ? AND seq = ?",
@@ -322,13 +352,11 @@ fn per_scope(debits: &[Debit]) -> BTreeMap<ScopeKey, Amount> {
 
 impl LedgerView for View<'_> {
     fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
-        let full = (Amount::MAX, u64::MAX);
-        self.or_full(self.window(&scope.to_string(), since_ms), full).0
+        self.or_on_error(self.window(&scope.to_string(), since_ms), WindowTotal::EXHAUSTED).sum
     }
 
     fn count(&self, scope: &ScopeKey, since_ms: u64) -> u64 {
-        let full = (Amount::MAX, u64::MAX);
-        self.or_full(self.window(&scope.to_string(), since_ms), full).1
+        self.or_on_error(self.window(&scope.to_string(), since_ms), WindowTotal::EXHAUSTED).count
     }
 
     fn conflict(&self, raw_hash: &[u8; 32]) -> Option<[u8; 32]> {
@@ -336,18 +364,19 @@ impl LedgerView for View<'_> {
     }
 
     fn duplicate(&self, raw_hash: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
-        let unknown = Some(RequestId::from_bytes([0; 32]));
-        self.or_full(duplicates::find(self, raw_hash, uses), unknown).map(|id| *id.as_bytes())
+        let other =
+            self.or_on_error(duplicates::find(self, raw_hash, uses), Some(UNKNOWN_REQUEST))?;
+        Some(*other.as_bytes())
     }
 
     fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
-        let unknown = Some((RequestId::from_bytes([0; 32]), None));
-        let held = self.or_full(self.held(key, now_ms), unknown);
-        held.map(|(id, _)| *id.as_bytes())
+        let unknown = Holder { id: UNKNOWN_REQUEST, version: None };
+        let holder = self.or_on_error(self.held(key, now_ms), Some(unknown))?;
+        Some(*holder.id.as_bytes())
     }
 
     fn held_version(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
-        self.or_full(self.held(key, now_ms), None)?.1
+        self.or_on_error(self.held(key, now_ms), None)?.version
     }
 
     fn earlier(&self, uses: &[ConflictKey], now_ms: u64) -> Option<EarlierRequest> {

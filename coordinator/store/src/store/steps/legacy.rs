@@ -16,7 +16,8 @@ pub(super) fn cap_debits(db: &dyn Database, scope: &str) -> Result<Amount, Store
     for mut row in
         db.rows("SELECT seq, amount FROM debit WHERE scope = ? ORDER BY seq", params![scope])?
     {
-        let (seq, amount): (i64, _) = (row.take(0)?, recorded(Amount::from_be_bytes(row.take(1)?)));
+        let seq: i64 = row.take(0)?;
+        let amount = recorded(row.take(1)?);
         total = total.saturating_add(amount);
         db.change(
             "UPDATE debit SET amount = ?, total = ? WHERE scope = ? AND seq = ?",

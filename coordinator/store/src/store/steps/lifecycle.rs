@@ -49,12 +49,7 @@ pub(in crate::store) const ORDERS: &str =
     "SELECT request_id, status FROM key_order ORDER BY created_ms DESC, rowid DESC LIMIT ?";
 
 pub(super) fn orders(db: &dyn Database, limit: u32) -> Result<Vec<KeyOrderRow>, StoreError> {
-    let rows = db.rows(ORDERS, params![limit])?.into_iter();
-    let newest: Result<Vec<_>, _> = rows.map(read_order).collect();
-    newest.map(|mut orders| {
-        orders.reverse();
-        orders
-    })
+    db.rows(ORDERS, params![limit])?.into_iter().rev().map(read_order).collect()
 }
 
 fn read_order(mut row: Row) -> Result<KeyOrderRow, StoreError> {

@@ -3,8 +3,8 @@
 use prost::Message as _;
 
 use super::{
-    Database, Filter, Record, StoreError, params,
-    requests::{COLUMNS, ask_receipts, read_shown},
+    Database, StoreError, params,
+    requests::{COLUMNS, read_shown},
 };
 use crate::{
     state::State,
@@ -49,20 +49,20 @@ pub(super) fn bound(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-/// Passes each matching request and its cursor to `take`, newest first, until that returns false.
-fn walk(
-    db: &dyn Database,
-    query: &Query,
-    mut take: impl FnMut(Record, ListCursor) -> Result<bool, StoreError>,
-) -> Result<(), StoreError> {
+pub(super) fn page(db: &dyn Database, query: &Query) -> Result<Page, StoreError> {
     // Rows are numbered from 1, so this cursor precedes every request with that time.
     let end = ListCursor { created_ms: query.until_ms, number: 0 };
     let mut next = query.after.map_or(end, |after| after.min(end));
     let sql = statement(query.wallet.is_some(), query.state.is_some());
     let state = query.state.map(State::as_str);
+    let limit = usize::try_from(query.limit).unwrap_or(usize::MAX);
 
+    let mut page = Page::default();
+    let mut bytes_left = query.bytes;
+    let mut last = None;
     loop {
-        let (from_ms, created_ms) = (bound(query.from_ms), bound(next.created_ms));
+        let from_ms = bound(query.from_ms);
+        let created_ms = bound(next.created_ms);
         let number = bound(next.number);
         let mut values = params![from_ms, created_ms, number, CHUNK].to_vec();
         values.extend(query.wallet.as_ref().map(AsParam::param));
@@ -73,49 +73,20 @@ fn walk(
         for mut row in rows {
             let number = row.count(12)?;
             let record = read_shown(db, row)?;
-            next = ListCursor { created_ms: record.status.created_ms, number };
-            if !take(record, next)? {
-                return Ok(());
+            let size = record.status.encoded_len();
+            let is_too_large = last.is_some() && size > bytes_left;
+            if is_too_large || page.requests.len() >= limit {
+                page.next = last;
+                return Ok(page);
             }
+
+            next = ListCursor { created_ms: record.status.created_ms, number };
+            last = Some(next);
+            bytes_left = bytes_left.saturating_sub(size);
+            page.requests.push(record.status);
         }
         if is_last {
-            return Ok(());
+            return Ok(page);
         }
     }
-}
-
-fn count(limit: u32) -> usize {
-    usize::try_from(limit).unwrap_or(usize::MAX)
-}
-
-pub(super) fn page(db: &dyn Database, query: &Query) -> Result<Page, StoreError> {
-    let mut page = Page::default();
-    let (mut bytes_left, mut last) = (query.bytes, None);
-    walk(db, query, |record, place| {
-        let size = record.status.encoded_len();
-        let too_large = last.is_some() && size > bytes_left;
-        if too_large || page.requests.len() >= count(query.limit) {
-            page.next = last;
-            return Ok(false);
-        }
-        bytes_left = bytes_left.saturating_sub(size);
-        last = Some(place);
-        page.requests.push(record.status);
-        Ok(true)
-    })?;
-    Ok(page)
-}
-
-pub(super) fn list(db: &dyn Database, filter: &Filter) -> Result<Vec<Record>, StoreError> {
-    let query = Query { state: filter.state, wallet: filter.wallet.clone(), ..Query::default() };
-    let mut found = Vec::new();
-    walk(db, &query, |mut record, _| {
-        if found.len() >= count(filter.limit) {
-            return Ok(false);
-        }
-        record.receipts = ask_receipts(db, record.id)?.wait()?;
-        found.push(record);
-        Ok(true)
-    })?;
-    Ok(found)
 }

@@ -8,11 +8,11 @@ pub(super) fn step(db: &dyn Database, step: &Step, now_ms: u64) -> Result<(), St
     db.change("DELETE FROM consent WHERE expires_ms <= ?", params![to_sql(now_ms)?])?;
 
     match step {
-        Step::Consent(it) => {
+        Step::Consent(consent) => {
             db.change(
                 "INSERT INTO consent (subject, person, statement, expires_ms) VALUES (?, ?, ?, ?) \
                  ON CONFLICT (subject, person) DO UPDATE SET statement = excluded.statement, expires_ms = excluded.expires_ms",
-                params![it.subject, it.person, it.statement, to_sql(it.expires_ms)?],
+                params![consent.subject, consent.person, consent.statement, to_sql(consent.expires_ms)?],
             )?;
         }
         Step::Discard(id, person) => {
@@ -25,33 +25,34 @@ pub(super) fn step(db: &dyn Database, step: &Step, now_ms: u64) -> Result<(), St
             }
         }
         Step::Drop(id) => forget(db, id)?,
-        Step::Propose(it, text) => {
-            db.change("DELETE FROM proposal WHERE base <> ?", params![it.base])?;
-            let others = db.rows(
-                "SELECT id FROM proposal WHERE author = ? AND id <> ?",
-                params![it.author, it.id],
-            )?;
-            if others.len() >= PER_AUTHOR {
-                return Err(StoreError::Full {
-                    what: "the number of one person's open proposals",
-                    bound: PER_AUTHOR,
-                });
-            }
-
-            db.change(
-                "INSERT INTO proposal (id, base, author, invitee, loosens, expires_ms, document) VALUES (?, ?, ?, ?, ?, ?, ?) \
-                 ON CONFLICT (id) DO NOTHING",
-                params![it.id, it.base, it.author, it.invitee, it.loosens, to_sql(it.expires_ms)?, text],
-            )?;
-        }
+        Step::Propose(proposal, text) => propose(db, proposal, text)?,
     }
     Ok(())
 }
 
+fn propose(db: &dyn Database, proposal: &Proposal, text: &str) -> Result<(), StoreError> {
+    db.change("DELETE FROM proposal WHERE base <> ?", params![proposal.base])?;
+    let others = db.rows(
+        "SELECT id FROM proposal WHERE author = ? AND id <> ?",
+        params![proposal.author, proposal.id],
+    )?;
+    if others.len() >= PER_AUTHOR {
+        return Err(StoreError::Full {
+            what: "the number of one person's open proposals",
+            bound: PER_AUTHOR,
+        });
+    }
+
+    db.change(
+                "INSERT INTO proposal (id, base, author, invitee, loosens, expires_ms, document) VALUES (?, ?, ?, ?, ?, ?, ?) \
+                 ON CONFLICT (id) DO NOTHING",
+                params![proposal.id, proposal.base, proposal.author, proposal.invitee, proposal.loosens, to_sql(proposal.expires_ms)?, text],
+            )
+}
+
 fn forget(db: &dyn Database, id: &[u8; 32]) -> Result<(), StoreError> {
     db.change("DELETE FROM proposal WHERE id = ?", params![id])?;
-    db.change("DELETE FROM consent WHERE subject = ?", params![id])?;
-    Ok(())
+    db.change("DELETE FROM consent WHERE subject = ?", params![id])
 }
 
 pub(super) fn open(

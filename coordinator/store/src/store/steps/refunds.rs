@@ -8,7 +8,7 @@ use super::{
     Database, Record, RequestId, StoreError, event_table, exists, ledger, params, requests,
     reservations, to_sql, transfers,
 };
-use crate::{state::State, transfer_machine::payload_of};
+use crate::{state::State, store::bookings::EVERYBODY, transfer_machine::payload_of};
 
 /// Time for which nodes remember a finished request, in milliseconds: one day. Afterwards they can
 /// make no statement about it.
@@ -36,8 +36,7 @@ pub(super) fn on_move(
             db.change(
                 "INSERT INTO owed (request, until_ms) VALUES (?, ?) ON CONFLICT (request) DO UPDATE SET until_ms = excluded.until_ms",
                 params![record.id.as_bytes(), to_sql(until_ms)?],
-            )?;
-            Ok(())
+            )
         }
         _ => Ok(()),
     }
@@ -58,6 +57,7 @@ fn close(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     reservations::settle(db, id)
 }
 
+/// See [`Store::give_back`](super::Store::give_back).
 pub(super) fn refund(
     db: &dyn Database,
     id: RequestId,
@@ -69,26 +69,30 @@ pub(super) fn refund(
     }
 
     ledger::undo(db, id)?;
-    let mut free: Vec<u16> =
-        kept.iter().filter(|(_, until_ms)| **until_ms == 0).map(|(node, _)| *node).collect();
-    free.push(crate::store::bookings::EVERYBODY);
+    let mut free = vec![EVERYBODY];
+    for (node, until_ms) in kept {
+        if *until_ms == 0 {
+            free.push(*node);
+        }
+    }
     reservations::unreserve(db, id, Some(&free))?;
 
-    let missing = reservations::nodes(db, id)?.into_iter().any(|node| !kept.contains_key(&node));
+    let is_complete = reservations::nodes(db, id)?.iter().all(|node| kept.contains_key(node));
     let mut record = requests::load(db, id)?;
-    if !missing {
+    if is_complete {
         record.status.booked_until_ms = kept.values().copied().max().unwrap_or_default();
         close(db, id)?;
     }
     requests::save(db, &mut record, now_ms)?;
 
-    let detail = json!({ "nodes": kept, "complete": !missing });
+    let detail = json!({ "nodes": kept, "complete": is_complete });
     event_table::append(db, "give-back", Some(id), &detail, now_ms)?;
     let payload = payload_of(&record.status.signed_intent);
     transfers::on_request_changed(db, &record, payload.as_ref(), now_ms)?;
-    Ok(!missing)
+    Ok(is_complete)
 }
 
+/// Gives up the refund of a request that may have been signed.
 pub(super) fn forfeit(db: &dyn Database, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
     if !is_outstanding(db, id)? {
         return Ok(());

@@ -1,5 +1,8 @@
 //! Computes one page of a search, with bounded work for any query and any number of payments.
 //!
+//! A search has several *ways* to match, each a set of conditions. A *place* is a position in the
+//! list of all requests.
+//!
 //! Each condition has an index. The index whose next entries reach furthest back is scanned in
 //! order, and the other conditions are looked up for each entry. One rare condition is therefore
 //! enough to search all payments at once. If all conditions are common but rarely hold together,
@@ -73,15 +76,19 @@ pub(super) fn search(
     let places: Vec<ListCursor> = places.range(range.from..).rev().copied().collect();
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let (requests, last) = shown::payments(db, places.get(..limit).unwrap_or(&places))?;
-    let next = if last == places.last().copied() {
-        (range.from > oldest).then_some(range.from)
-    } else {
+    let next = if last != places.last().copied() {
         last
+    } else if range.from > oldest {
+        // All matches are shown, but the scan has not reached the start of the period.
+        Some(range.from)
+    } else {
+        None
     };
     let partial = next.is_some() && requests.len() < limit;
 
     let mut groups = Groups::new(db);
-    let (mut payments, mut places) = (Vec::new(), Vec::new());
+    let mut payments = Vec::new();
+    let mut places = Vec::new();
     for member in groups.load(requests)? {
         let place = member.place;
         if let Some(listed) = listed_as(db, search, &ways, &mut groups, member)? {
@@ -133,7 +140,7 @@ fn listed_as(
     Ok(Some(primary))
 }
 
-/// Returns whether the request at a position meets all conditions of any alternative in `ways`.
+/// Returns whether the request at a position meets all conditions of any of the `ways`.
 fn matches_at(
     db: &dyn Database,
     ways: &[Vec<Condition>],

@@ -1,11 +1,11 @@
 //! Tracks whether the store accepts writes, for health checks and metrics.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use quorate_service::metrics::{MetricDescriptor, Scrape, Writes};
 
 const ROUND_TRIPS: MetricDescriptor =
@@ -35,13 +35,9 @@ struct WriterState {
 }
 
 impl WriteMonitor {
-    fn state(&self) -> MutexGuard<'_, WriterState> {
-        self.state.lock()
-    }
-
     /// Records that the writer has begun a transaction or finished a step.
     pub(super) fn progress(&self) {
-        self.state().progress_at = Some(Instant::now());
+        self.state.lock().progress_at = Some(Instant::now());
     }
 
     /// Records how often the writer has waited for the database server since the start.
@@ -55,7 +51,7 @@ impl WriteMonitor {
         if refused > 0 {
             self.failed(refused);
         }
-        self.state().progress_at = None;
+        self.state.lock().progress_at = None;
     }
 
     /// Records the end of a transaction in which this many steps were not stored.
@@ -63,18 +59,17 @@ impl WriteMonitor {
         for _ in 0..steps {
             self.writes.failed();
         }
-        *self.state() = WriterState { progress_at: None, failed_at: Some(Instant::now()) };
+        *self.state.lock() = WriterState { progress_at: None, failed_at: Some(Instant::now()) };
     }
 
     /// Records that a probe was committed.
     pub(in crate::store) fn probe_succeeded(&self) {
-        let mut state = self.state();
-        state.failed_at = state.failed_at.filter(|at| at.elapsed() < FAILURE_HOLD);
+        self.state.lock().failed_at.take_if(|at| at.elapsed() >= FAILURE_HOLD);
     }
 
     /// Returns whether writes are neither failing nor stalled.
     pub(in crate::store) fn is_writable(&self) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         state.failed_at.is_none() && state.progress_at.is_none_or(|at| at.elapsed() < STALL)
     }
 

@@ -105,10 +105,10 @@ impl Requests {
         loop {
             // A pause that began while the clock was ahead would last as long as the step.
             let now_ms = clock::now_ms();
-            if core::mem::replace(&mut checked_ms, now_ms) > now_ms.saturating_add(CLOSING_GRACE_MS)
-            {
+            if checked_ms > now_ms.saturating_add(CLOSING_GRACE_MS) {
                 self.should_retry_closings.store(true, Ordering::Relaxed);
             }
+            checked_ms = now_ms;
 
             let has_worked = self.close_due(started_ms).await.unwrap_or_else(|error| {
                 log::debug!(%error, "failed to read the transfers to close; will retry");
@@ -254,12 +254,17 @@ impl Requests {
             .evidence
             .iter()
             .map(|(round, end)| RoundEvidence { round: (*round).into(), end: end.clone() });
-        let key = self.key_lifecycle.keys().of_intent(&run.transfer.signed);
+        // Only the approvals of an ending need the key's record.
+        let key = if run.approvals.is_empty() {
+            None
+        } else {
+            self.key_lifecycle.keys().of_intent(&run.transfer.signed)
+        };
         Close {
             signed_transfer: run.transfer.request.status.signed_intent.clone(),
             rounds: rounds.collect(),
             approvals: run.approvals.clone(),
-            key: key.filter(|_| !run.approvals.is_empty()).map(|key| self.signing.record_of(&key)),
+            key: key.map(|key| self.signing.record_of(&key)),
         }
     }
 

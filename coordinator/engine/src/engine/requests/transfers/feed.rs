@@ -2,9 +2,9 @@
 //! the callers that wait for one, reloads the requests that ended as a side effect, and updates the
 //! metrics. The store's *change counter* rises with every change of a transfer.
 
-use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use quorate_coordinator_store::{
     log,
     store::{
@@ -64,16 +64,12 @@ impl TransferFeed {
     pub(in crate::engine::requests) fn notify(&self) {
         self.changed.notify_one();
     }
-
-    fn watchers(&self) -> parking_lot::MutexGuard<'_, BTreeMap<RequestId, watch::Sender<()>>> {
-        self.watchers.lock()
-    }
 }
 
 impl Requests {
     /// Subscribes to the changes of one transfer.
     pub(crate) fn watch_transfer(&self, id: RequestId) -> watch::Receiver<()> {
-        self.feed.watchers().entry(id).or_default().subscribe()
+        self.feed.watchers.lock().entry(id).or_default().subscribe()
     }
 
     /// Subscribes to the changes of all transfers.
@@ -105,7 +101,7 @@ impl Requests {
     /// updates the metrics.
     async fn apply_changes(&self, since: u64, is_tick: bool) -> Result<u64, StoreError> {
         if is_tick {
-            self.feed.watchers().retain(|_, watcher| !watcher.is_closed());
+            self.feed.watchers.lock().retain(|_, watcher| !watcher.is_closed());
             let open = self.transfers.open_counts(clock::now_ms()).await?;
             *self.feed.open.lock() = open;
             self.update_stalls().await?;
@@ -134,7 +130,7 @@ impl Requests {
             self.feed.ended.count(state);
         }
 
-        if let Some(watcher) = self.feed.watchers().get(&change.id) {
+        if let Some(watcher) = self.feed.watchers.lock().get(&change.id) {
             watcher.send_replace(());
         }
     }

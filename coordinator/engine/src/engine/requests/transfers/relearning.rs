@@ -22,13 +22,13 @@
 //!
 //! [`catch_up`] finds the transfers for which nobody has asked.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use quorate_coordinator_store::{
     failure::from_store,
     ids::{IdempotencyKey, TransferId},
@@ -93,21 +93,17 @@ impl RelearningQueue {
         }
     }
 
-    fn transfers(&self) -> MutexGuard<'_, BTreeSet<TransferId>> {
-        self.transfers.lock()
-    }
-
     pub(in crate::engine::requests) fn enqueue(&self, id: TransferId) {
-        self.transfers().insert(id);
+        self.transfers.lock().insert(id);
     }
 
     fn dequeue(&self, id: TransferId) {
-        self.transfers().remove(&id);
+        self.transfers.lock().remove(&id);
     }
 
     /// Returns whether a request is a transfer that is still to be relearnt.
     pub(super) fn is_queued(&self, id: RequestId) -> bool {
-        self.transfers().contains(&TransferId::from_request(id))
+        self.transfers.lock().contains(&TransferId::from_request(id))
     }
 
     fn has_waited_for_nodes(&self) -> bool {

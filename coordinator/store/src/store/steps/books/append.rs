@@ -48,7 +48,9 @@ pub(in crate::store) fn step(
     let mut newest = head::read(db)?;
     let before = newest.as_ref().map(|newest| newest.hash);
     let step = store_pages(db, batch, choice, &mut newest, now_ms)?;
-    if let Some(newest) = newest.filter(|newest| Some(newest.hash) != before) {
+    if let Some(newest) = newest
+        && Some(newest.hash) != before
+    {
         head::write(db, &newest, None)?;
     }
     Ok(step)
@@ -71,7 +73,8 @@ fn store_pages(
         match (fit(db, new, newest.as_ref(), choice)?, newest.as_ref()) {
             (Fit::Refused(refusal), _) => return Ok(Step::Done(Err(refusal))),
             (Fit::Gap, newest) => {
-                return Ok(Step::Done(Ok(newest.filter(|it| it.book == new.page.book).cloned())));
+                let of_same_book = newest.filter(|newest| newest.book == new.page.book);
+                return Ok(Step::Done(Ok(of_same_book.cloned())));
             }
             (Fit::Repeated, _) => pages::update_signature(db, new)?,
             (Fit::Replacement, Some(old)) => {
@@ -104,11 +107,15 @@ fn check_book(
 ) -> Result<(), PageRefusal> {
     let is_stored = newest.is_some_and(|newest| newest.book == page.book);
     let is_chosen = !is_stored && choice.id.as_ref() == Some(&page.book);
-    let stored_watcher = newest.filter(|_| !is_chosen).map(|newest| &newest.watcher);
-    let watcher = choice.watcher.as_ref().or(stored_watcher);
-    if let Some(watcher) = watcher.filter(|watcher| **watcher != page.watcher) {
+
+    // A book that the operator has chosen may come from another watcher than the stored one.
+    let stored_watcher = if is_chosen { None } else { newest.map(|newest| &newest.watcher) };
+    if let Some(watcher) = choice.watcher.as_ref().or(stored_watcher)
+        && *watcher != page.watcher
+    {
         return Err(PageRefusal::OtherWatcher(watcher.clone()));
     }
+
     match newest.map(|newest| &newest.book).or(choice.id.as_ref()) {
         Some(book) if !is_stored && !is_chosen => Err(PageRefusal::OtherBook(book.clone())),
         _ => Ok(()),
@@ -135,12 +142,16 @@ fn fit(
     }
 
     if let Some(number) = page.number.checked_sub(1) {
-        let previous = match newest.filter(|newest| newest.number == number) {
-            Some(newest) => Some((newest.hash, newest.issued_ms)),
-            None => pages::at(db, number)?.map(|entry| (entry.hash, entry.issued_ms)),
+        let (previous_hash, previous_ms) = match newest {
+            Some(newest) if newest.number == number => (newest.hash, newest.issued_ms),
+            _ => match pages::at(db, number)? {
+                Some(stored) => (stored.hash, stored.issued_ms),
+                None => return Ok(Fit::Gap),
+            },
         };
-        let previous = previous.filter(|(hash, _)| is_same_book && Some(*hash) == page.previous);
-        let Some((_, previous_ms)) = previous else { return Ok(Fit::Gap) };
+        if !is_same_book || page.previous != Some(previous_hash) {
+            return Ok(Fit::Gap);
+        }
         if page.issued_ms <= previous_ms {
             return Ok(Fit::Refused(PageRefusal::NotLater(page.number)));
         }
@@ -166,6 +177,7 @@ fn duplicate_row(db: &dyn Database, page: &BooksPage) -> Result<Option<String>, 
             return Ok(Some(row.id.clone()));
         }
     }
+
     let sql = "SELECT id, number FROM book_row WHERE id IN ({keys})";
     for mut row in batch::select(db, sql, &Vec::from_iter(ids))? {
         if row.take::<i64>(1)? < first_row(page.number) {

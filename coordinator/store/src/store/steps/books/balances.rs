@@ -21,15 +21,27 @@ pub(in crate::store) const FUNDED: &str = "SELECT id, child, address, asset, spe
      FROM book_account own INDEXED BY book_account_funded WHERE spendable <> '0' AND wallet = ?1 AND chain = ?2 \
      AND (child, address, asset) > (?3, ?4, ?5) AND child <= ?6 AND ?7 IN ('', asset) ORDER BY child, address, asset LIMIT ?8";
 
-/// Returns totals with their ids, and without their chains' progress.
+/// A row of `book_total`, which lacks its chain's progress.
+pub(super) struct StoredTotal {
+    pub(super) id: i64,
+    pub(super) total: WalletTotal,
+}
+
 pub(super) fn find_totals(
     db: &dyn Database,
     wallet: Option<&str>,
     asset: Option<&str>,
-) -> Result<Vec<(i64, WalletTotal)>, StoreError> {
-    let conditions = [(" AND wallet = ?", &wallet), (" AND asset = ?", &asset)].into_iter();
-    let given = conditions.filter(|(_, value)| value.is_some());
-    let (conditions, values): (String, Vec<_>) = given.map(|(sql, it)| (sql, it.param())).unzip();
+) -> Result<Vec<StoredTotal>, StoreError> {
+    let mut conditions = String::new();
+    let mut values = Vec::new();
+    if let Some(wallet) = wallet {
+        conditions.push_str(" AND wallet = ?");
+        values.push(wallet.param());
+    }
+    if let Some(asset) = asset {
+        conditions.push_str(" AND asset = ?");
+        values.push(asset.param());
+    }
     let sql = format!(
         "SELECT id, wallet, chain, asset, amount, at_deposit_addresses, held, unexplained, unexplained_addresses \
          FROM book_total WHERE 1 = 1{conditions}"
@@ -47,7 +59,7 @@ pub(super) fn find_totals(
             unexplained_addresses: row.count(8)?,
             progress: None,
         };
-        Ok((row.take(0)?, total))
+        Ok(StoredTotal { id: row.take(0)?, total })
     };
     db.rows(&sql, &values)?.into_iter().map(read).collect()
 }
@@ -57,26 +69,30 @@ pub(in crate::store) fn totals(
     wallet: Option<&str>,
 ) -> Result<Vec<WalletTotal>, StoreError> {
     let Some(newest) = head::read(db)? else { return Ok(Vec::new()) };
-    let with_progress = |(_, total): (i64, WalletTotal)| WalletTotal {
-        progress: newest.chain(&total.chain).cloned(),
-        ..total
-    };
-    let mut totals: Vec<_> =
-        find_totals(db, wallet, None)?.into_iter().map(with_progress).collect();
+    let mut totals = Vec::new();
+    for StoredTotal { total, .. } in find_totals(db, wallet, None)? {
+        totals.push(WalletTotal { progress: newest.chain(&total.chain).cloned(), ..total });
+    }
+
     // PostgreSQL would order text by its locale.
     totals.sort_by(|a, b| (&a.wallet, &a.asset, &a.chain).cmp(&(&b.wallet, &b.asset, &b.chain)));
     Ok(totals)
 }
 
-/// Returns the child, address and asset of the account that a page token names.
-fn read_token(
-    db: &dyn Database,
-    token: &[u8],
-) -> Result<Option<(i64, String, String)>, StoreError> {
+/// The place of an account in a list of balances.
+#[derive(Default)]
+struct AccountPosition {
+    child: i64,
+    address: String,
+    asset: String,
+}
+
+/// Returns the account that a page token names.
+fn read_token(db: &dyn Database, token: &[u8]) -> Result<Option<AccountPosition>, StoreError> {
     let Ok(id) = token.try_into().map(i64::from_be_bytes) else { return Ok(None) };
     let sql = "SELECT child, address, asset FROM book_account WHERE id = ?";
     let Some(mut row) = db.row(sql, params![id])? else { return Ok(None) };
-    Ok(Some((row.take(0)?, row.take(1)?, row.take(2)?)))
+    Ok(Some(AccountPosition { child: row.take(0)?, address: row.take(1)?, asset: row.take(2)? }))
 }
 
 pub(in crate::store) fn of_addresses(
@@ -87,21 +103,37 @@ pub(in crate::store) fn of_addresses(
     let (wallet, child) = split_selector(&query.wallet);
     let last_child = if child == NO_CHILD { i64::MAX } else { child };
     let after = if query.page.is_empty() {
-        Some((child, String::new(), String::new()))
+        AccountPosition { child, ..AccountPosition::default() }
     } else {
-        read_token(db, &query.page)?.filter(|after| after.0 >= child)
+        match read_token(db, &query.page)? {
+            Some(after) if after.child >= child => after,
+            _ => return Ok(None),
+        }
     };
-    let Some(after) = after else { return Ok(None) };
 
     let newest = head::read(db)?;
-    let block = newest.as_ref().and_then(|it| it.chain(&query.chain)).map_or(0, |it| it.block);
-    let (asset, most) = (query.asset.as_deref().unwrap_or_default(), limit.saturating_add(1));
+    let progress = newest.as_ref().and_then(|newest| newest.chain(&query.chain));
+    let block = progress.map_or(0, |progress| progress.block);
+
+    let asset = query.asset.as_deref().unwrap_or_default();
+    // One more row shows whether there is a next page.
+    let max_rows = limit.saturating_add(1);
     let rows = db.rows(
         FUNDED,
-        params![wallet, query.chain, after.0, after.1, after.2, last_child, asset, most],
+        params![
+            wallet,
+            query.chain,
+            after.child,
+            after.address,
+            after.asset,
+            last_child,
+            asset,
+            max_rows
+        ],
     )?;
 
-    let (mut list, mut last) = (AddressBalances::default(), 0_i64);
+    let mut list = AddressBalances::default();
+    let mut last = 0_i64;
     for (count, mut row) in (0..).zip(rows) {
         if count == limit {
             list.next_page = Bytes::copy_from_slice(&last.to_be_bytes());

@@ -58,8 +58,7 @@ pub(super) fn write(
             json!(newest.chains).to_string(),
             replacement.map(PageHash::to_bytes)
         ],
-    )?;
-    Ok(())
+    )
 }
 
 /// Returns whether an earlier step has begun to abandon pages for this one.

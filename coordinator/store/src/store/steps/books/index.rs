@@ -55,11 +55,13 @@ pub(super) fn remove(db: &dyn Database, page: u64) -> Result<(), StoreError> {
     if stored.is_empty() {
         return Ok(());
     }
-    let mut sums = RunningSums::load(db, stored.iter().map(|it| &it.row))?;
-    for it in stored.iter().rev() {
-        sums.count(&it.row, it.number, Direction::Remove { earlier: it.earlier })?;
+
+    let mut sums = RunningSums::load(db, stored.iter().map(|indexed| &indexed.row))?;
+    for indexed in stored.iter().rev() {
+        sums.count(&indexed.row, indexed.number, Direction::Remove { earlier: indexed.earlier })?;
     }
     sums.save()?;
+
     for sql in [
         "DELETE FROM book_row WHERE number >= ?",
         "DELETE FROM book_account WHERE id >= ?",

@@ -14,9 +14,13 @@ use crate::store::{
 };
 
 /// A row's block time and number.
-pub(super) type Key = (i64, i64);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key {
+    time_ms: i64,
+    pub(super) number: i64,
+}
 
-/// The rows that one index holds together.
+/// The rows that one index holds together: all, those of a total, or those of an account.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::store) enum Owner {
     Book,
@@ -30,6 +34,13 @@ pub(in crate::store) enum Order {
     NewestFirst,
 }
 
+/// The first rows of a list in one order.
+#[derive(Clone, Copy)]
+pub(super) struct Extent {
+    pub(super) order: Order,
+    pub(super) limit: u32,
+}
+
 /// The rows between two keys, without those keys.
 #[derive(Clone, Copy)]
 pub(super) struct Window {
@@ -41,16 +52,20 @@ pub(super) struct Window {
 
 impl Window {
     pub(super) fn of_period(from_ms: u64, to_ms: u64) -> Self {
-        Self { after: (bound(from_ms), -1), before: (bound(to_ms), 0), end: i64::MAX }
+        Self {
+            after: Key { time_ms: bound(from_ms), number: -1 },
+            before: Key { time_ms: bound(to_ms), number: 0 },
+            end: i64::MAX,
+        }
     }
 }
 
 pub(super) fn key_of(position: RowPosition) -> Key {
-    (bound(position.time_ms), bound(position.number))
+    Key { time_ms: bound(position.time_ms), number: bound(position.number) }
 }
 
 pub(super) fn take_key(row: &mut Row) -> Result<Key, StoreError> {
-    Ok((row.take(0)?, row.take(1)?))
+    Ok(Key { time_ms: row.take(0)?, number: row.take(1)? })
 }
 
 /// Returns every kind that the index can hold.
@@ -76,13 +91,16 @@ pub(in crate::store) fn scan_sql(owner: Owner, order: Order, further_columns: &s
 /// Returns the keys of an owner's first rows of one kind, each followed by the further columns.
 pub(super) fn scan(
     db: &dyn Database,
-    (owner, kind): (Owner, RowKind),
+    owner: Owner,
+    kind: RowKind,
     Window { after, before, end }: Window,
-    (order, limit): (Order, u32),
+    Extent { order, limit }: Extent,
     further_columns: &str,
 ) -> Result<Vec<Row>, StoreError> {
     let kind = kind.as_str();
-    let mut values = params![kind, after.0, after.1, before.0, before.1, end, limit].to_vec();
+    let mut values =
+        params![kind, after.time_ms, after.number, before.time_ms, before.number, end, limit]
+            .to_vec();
     if let Owner::Total(id) | Owner::Account(id) = owner {
         values.push(Param::Number(id));
     }
@@ -92,20 +110,25 @@ pub(super) fn scan(
 /// Returns the keys of the first `limit` rows, and of one more if there is one.
 pub(super) fn merge(
     db: &dyn Database,
-    (owners, kinds): (&[Owner], &[RowKind]),
+    owners: &[Owner],
+    kinds: &[RowKind],
     mut window: Window,
-    (order, limit): (Order, u32),
+    Extent { order, limit }: Extent,
 ) -> Result<Vec<Key>, StoreError> {
     let mut keys = Vec::new();
-    for series in owners.iter().flat_map(|owner| kinds.iter().map(|kind| (*owner, *kind))) {
-        for mut row in scan(db, series, window, (order, limit.saturating_add(1)), "")? {
-            keys.push(take_key(&mut row)?);
-        }
-        // Rows beyond a full list need not be read.
-        match (keep_first(&mut keys, order, limit), order) {
-            (Some(last), Order::OldestFirst) => window.before = last,
-            (Some(last), Order::NewestFirst) => window.after = last,
-            (None, _) => {}
+    let with_one_more = Extent { order, limit: limit.saturating_add(1) };
+    for owner in owners {
+        for kind in kinds {
+            for mut row in scan(db, *owner, *kind, window, with_one_more, "")? {
+                keys.push(take_key(&mut row)?);
+            }
+
+            // Rows beyond a full list need not be read.
+            match (keep_first(&mut keys, order, limit), order) {
+                (Some(last), Order::OldestFirst) => window.before = last,
+                (Some(last), Order::NewestFirst) => window.after = last,
+                (None, _) => {}
+            }
         }
     }
     Ok(keys)
@@ -122,15 +145,17 @@ fn keep_first(keys: &mut Vec<Key>, order: Order, limit: u32) -> Option<Key> {
 pub(super) fn read(
     db: &dyn Database,
     keys: &[Key],
-    (order, limit): (Order, u32),
+    Extent { order, limit }: Extent,
     cursor: impl Fn(RowPosition) -> String,
 ) -> Result<RowList, StoreError> {
-    let numbers: Vec<_> = keys.iter().take(limit as usize).map(|key| key.1).collect();
+    let numbers: Vec<_> = keys.iter().take(limit as usize).map(|key| key.number).collect();
     let mut rows = rows::listed(db, &numbers)?;
     if order == Order::NewestFirst {
         rows.reverse();
     }
-    let next = rows.last().filter(|_| keys.len() > numbers.len()).map(|it| cursor(it.position));
+
+    let has_more = keys.len() > numbers.len();
+    let next = if has_more { rows.last().map(|last| cursor(last.position)) } else { None };
     Ok(RowList { rows, next })
 }
 
@@ -141,7 +166,8 @@ pub(super) fn owners(
     chain: Option<&str>,
 ) -> Result<Vec<Owner>, StoreError> {
     const ACCOUNTS: &str = "SELECT id, wallet, child, asset, chain FROM book_account WHERE";
-    let (selector, asset) = (filter.wallet.as_deref(), filter.asset.as_deref());
+    let selector = filter.wallet.as_deref();
+    let asset = filter.asset.as_deref();
     let is_on_chain = |other: &str| chain.is_none_or(|chain| chain == other);
 
     let accounts = match (&filter.address, selector.map(split_selector)) {
@@ -153,17 +179,18 @@ pub(super) fn owners(
         }
         (None, None) if asset.is_none() => return Ok(vec![Owner::Book]),
         (None, _) => {
-            let totals = balances::find_totals(db, selector, asset)?.into_iter();
-            let totals = totals.filter(|(_, total)| is_on_chain(&total.chain));
-            return Ok(totals.map(|(id, _)| Owner::Total(id)).collect());
+            let mut totals = balances::find_totals(db, selector, asset)?;
+            totals.retain(|stored| is_on_chain(&stored.total.chain));
+            return Ok(totals.iter().map(|stored| Owner::Total(stored.id)).collect());
         }
     };
 
     let mut owners = Vec::new();
     for mut row in accounts {
-        let (wallet, child, its_asset): (String, i64, String) =
-            (row.take(1)?, row.take(2)?, row.take(3)?);
-        if selector.is_none_or(|it| it == wallet || it == join_selector(wallet, child))
+        let wallet: String = row.take(1)?;
+        let child = row.take(2)?;
+        let its_asset: String = row.take(3)?;
+        if selector.is_none_or(|wanted| wanted == wallet || wanted == join_selector(wallet, child))
             && asset.is_none_or(|asset| asset == its_asset)
             && is_on_chain(&row.take::<String>(4)?)
         {
@@ -177,7 +204,8 @@ pub(super) fn owners(
 fn of_transaction(
     db: &dyn Database,
     hash: &str,
-    (owners, kinds): (&[Owner], &[RowKind]),
+    owners: &[Owner],
+    kinds: &[RowKind],
     window: Window,
 ) -> Result<Vec<Key>, StoreError> {
     let sql =
@@ -205,14 +233,19 @@ pub(in crate::store) fn newest(
 ) -> Result<RowList, StoreError> {
     let mut window =
         Window::of_period(filter.from_ms.unwrap_or(0), filter.to_ms.unwrap_or(u64::MAX));
-    window.before = before.map_or(window.before, |before| key_of(before).min(window.before));
+    if let Some(before) = before {
+        window.before = window.before.min(key_of(before));
+    }
+
     let is_wanted = |kind: &RowKind| filter.kinds.is_empty() || filter.kinds.contains(kind);
     let kinds: Vec<_> = all_kinds().filter(is_wanted).collect();
-    let (owners, part) = (owners(db, filter, None)?, (Order::NewestFirst, limit));
+    let owners = owners(db, filter, None)?;
+    let extent = Extent { order: Order::NewestFirst, limit };
+
     let mut keys = match &filter.transaction_hash {
-        Some(hash) => of_transaction(db, hash, (&owners, &kinds), window)?,
-        None => merge(db, (&owners, &kinds), window, part)?,
+        Some(hash) => of_transaction(db, hash, &owners, &kinds, window)?,
+        None => merge(db, &owners, &kinds, window, extent)?,
     };
     keep_first(&mut keys, Order::NewestFirst, limit);
-    read(db, &keys, part, |position| position.to_string())
+    read(db, &keys, extent, |position| position.to_string())
 }

@@ -1,4 +1,5 @@
-//! The table of pages.
+//! Stores the watcher's signed pages, and lists them for readers. A page that a fork has replaced is
+//! *abandoned*: it stays in the table, outside the current book.
 
 use prost::bytes::Bytes;
 use quorate_proto::{
@@ -57,8 +58,7 @@ pub(super) fn insert(db: &dyn Database, new: &VerifiedPage) -> Result<(), StoreE
             signed.signature.as_ref(),
             signed.page.as_ref()
         ],
-    )?;
-    Ok(())
+    )
 }
 
 /// Keeps the signature by the guardian's current key, which is the one that readers pin.
@@ -77,11 +77,12 @@ pub(in crate::store) fn list(
     after: Option<PageHash>,
     limit: u32,
 ) -> Result<Option<SignedPages>, StoreError> {
-    let first = match after.map(|hash| number_of(db, hash)).transpose()? {
-        Some(None) => return Ok(None),
-        Some(Some(number)) => to_sql(number.saturating_add(1))?,
-        None => 0,
-    };
+    let mut first = 0;
+    if let Some(hash) = after {
+        let Some(number) = number_of(db, hash)? else { return Ok(None) };
+        first = to_sql(number.saturating_add(1))?;
+    }
+
     let (count, has_more) = count_fitting(db, first, limit)?;
     let read = |mut row: Row| Ok(SignedPage { page: row.take(0)?, signature: row.take(1)? });
     let pages = select(db, "page, signature", first, count)?.into_iter().map(read);
@@ -103,7 +104,8 @@ fn select(
 /// Returns the number of pages that fit into one answer, and whether others follow. Two full pages
 /// fill an answer, so it reads their sizes in growing steps.
 fn count_fitting(db: &dyn Database, first: i64, limit: u32) -> Result<(u32, bool), StoreError> {
-    let (mut count, mut bytes) = (0_u32, 0_u64);
+    let mut count = 0_u32;
+    let mut bytes = 0_u64;
     loop {
         let step = count.max(FIRST_SIZES);
         let sizes = select(db, "size", first.saturating_add(count.into()), step)?;

@@ -28,10 +28,16 @@ const REQUESTS: &str =
 
 struct Payment {
     reference: PaymentReference,
-    /// The recipient and amount of a transfer that is not archived.
-    output: Option<(String, Amount)>,
+    /// Known only for a transfer that is not archived.
+    output: Option<Output>,
 }
 
+struct Output {
+    recipient: String,
+    amount: Amount,
+}
+
+/// Fills in the references of these rows.
 pub(super) fn attach(db: &dyn Database, rows: &mut [ListedRow]) -> Result<(), StoreError> {
     let ids = rows.iter().filter_map(|listed| listed.row.request_id.as_deref());
     let ids: BTreeSet<_> = ids.map(id_bytes).collect::<Result<_, _>>()?;
@@ -46,6 +52,7 @@ pub(super) fn attach(db: &dyn Database, rows: &mut [ListedRow]) -> Result<(), St
             }
         }
     }
+
     for listed in rows {
         if let Some(payments) = listed.row.request_id.as_ref().and_then(|id| payments.get(id)) {
             listed.references = paid_by(&listed.row, payments);
@@ -61,8 +68,11 @@ fn read(mut row: sql::Row, is_transfer: bool) -> Result<Option<Payment>, StoreEr
     if !is_transfer && intent.is_none_or(|intent| PayloadKind::of(&intent.raw_tx).is_some()) {
         return Ok(None);
     }
+
     let output = match intent.map(|intent| Payload::decode(&intent.raw_tx)) {
-        Some(Ok(Some(Payload::Transfer(it)))) => Some((it.recipient.to_string(), it.amount)),
+        Some(Ok(Some(Payload::Transfer(transfer)))) => {
+            Some(Output { recipient: transfer.recipient.to_string(), amount: transfer.amount })
+        }
         _ => None,
     };
     let note = intent.map(|intent| intent.note.clone()).unwrap_or_default();
@@ -79,13 +89,21 @@ fn paid_by(row: &Row, payments: &[Payment]) -> Vec<PaymentReference> {
     if row.kind == RowKind::Fee {
         return Vec::new();
     }
+
     let recipient =
         if row.amount.is_negative() { row.counterparty.as_ref() } else { Some(&row.address) };
-    let to_recipient = payments.iter().filter_map(|payment| {
-        let (_, amount) = payment.output.as_ref().filter(|(to, _)| Some(to) == recipient)?;
-        Some((&payment.reference, *amount == row.amount.magnitude()))
-    });
-    let has_exact = to_recipient.clone().any(|(_, is_exact)| is_exact);
-    let matching = to_recipient.filter(|(_, is_exact)| *is_exact || !has_exact);
-    matching.map(|(reference, _)| reference.clone()).take(MAX_REFERENCES).collect()
+    let mut to_recipient = Vec::new();
+    let mut with_amount = Vec::new();
+    for payment in payments {
+        let Some(output) = &payment.output else { continue };
+        if Some(&output.recipient) == recipient {
+            to_recipient.push(&payment.reference);
+            if output.amount == row.amount.magnitude() {
+                with_amount.push(&payment.reference);
+            }
+        }
+    }
+
+    let matching = if with_amount.is_empty() { to_recipient } else { with_amount };
+    matching.into_iter().take(MAX_REFERENCES).cloned().collect()
 }

@@ -1,13 +1,13 @@
 //! Statements. A wallet's whole days come from their running sums; only the rows of partial days and
 //! of a single deposit address are added up.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use quorate_proto::books::{PageHash, RowKind, SignedAmount};
 
 use super::{
     DAY_MS, balances, day_of, first_row, head,
-    lists::{self, Order, Owner, Window},
+    lists::{self, Extent, Order, Owner, Window},
     pages, split_selector,
     sums::{Direction, read_day},
     take_amount,
@@ -24,6 +24,7 @@ const SCAN_ROWS: u32 = 10_000;
 
 type KindSums = BTreeMap<RowKind, KindSum>;
 
+/// Returns the summary of a period with its first rows.
 pub(in crate::store) fn first(
     db: &dyn Database,
     query: &StatementQuery,
@@ -31,23 +32,32 @@ pub(in crate::store) fn first(
     limit: u32,
 ) -> Result<Option<Statement>, StoreError> {
     let Some(status) = head::read(db)? else { return Ok(None) };
-    let totals =
-        balances::find_totals(db, Some(split_selector(&query.wallet).0), Some(&query.asset))?;
-    let total = totals.into_iter().max_by_key(|(id, it)| (preferred_chain == Some(&it.chain), *id));
-    let has_unexplained_address = !query.wallet.contains('/')
-        && total.as_ref().is_some_and(|(_, it)| it.unexplained_addresses > 0);
-    let chain = total.map(|(_, total)| total.chain);
+    let (wallet, _) = split_selector(&query.wallet);
+    let totals = balances::find_totals(db, Some(wallet), Some(&query.asset))?;
+
+    // Unless one is on the preferred chain, the total that was opened last is taken.
+    let chosen = totals
+        .into_iter()
+        .max_by_key(|stored| (preferred_chain == Some(&stored.total.chain), stored.id));
+    let total = chosen.map(|stored| stored.total);
+    let is_whole_wallet = wallet == query.wallet;
+    let has_unexplained_address =
+        is_whole_wallet && total.as_ref().is_some_and(|total| total.unexplained_addresses > 0);
+    let chain = total.map(|total| total.chain);
     let owners = owners(db, query, chain.as_deref())?;
+
     let net = |sums: &KindSums| sums.values().map(KindSum::net).sum::<SignedAmount>();
     let opening = net(&sum_period(db, &owners, 0, query.from_ms)?);
     let kinds = sum_period(db, &owners, query.from_ms, query.to_ms)?;
     let closing = opening.saturating_add(net(&kinds));
+
     let window = Window::of_period(query.from_ms, query.to_ms);
     let rows = list(db, &owners, window, status.hash, limit)?;
     let kinds = kinds.into_values().collect();
     Ok(Some(Statement { status, chain, opening, kinds, closing, has_unexplained_address, rows }))
 }
 
+/// Returns the rows after a cursor, among those that the summary has counted.
 pub(in crate::store) fn further(
     db: &dyn Database,
     query: &StatementQuery,
@@ -56,11 +66,13 @@ pub(in crate::store) fn further(
 ) -> Result<Option<RowList>, StoreError> {
     let Some(newest) = pages::number_of(db, snapshot)? else { return Ok(None) };
     let after = lists::key_of(after);
+
     // The last listed row names the chain, which the policy may have changed since.
     let sql =
         "SELECT chain FROM book_total WHERE id = (SELECT total FROM book_row WHERE number = ?)";
-    let Some(mut row) = db.row(sql, params![after.1])? else { return Ok(None) };
+    let Some(mut row) = db.row(sql, params![after.number])? else { return Ok(None) };
     let owners = owners(db, query, Some(&row.take::<String>(0)?))?;
+
     let mut window = Window::of_period(query.from_ms, query.to_ms);
     window.after = window.after.max(after);
     window.end = first_row(newest.saturating_add(1));
@@ -72,8 +84,12 @@ fn owners(
     query: &StatementQuery,
     chain: Option<&str>,
 ) -> Result<Vec<Owner>, StoreError> {
-    let (wallet, asset) = (Some(query.wallet.clone()), Some(query.asset.clone()));
-    lists::owners(db, &RowFilter { wallet, asset, ..RowFilter::default() }, chain)
+    let filter = RowFilter {
+        wallet: Some(query.wallet.clone()),
+        asset: Some(query.asset.clone()),
+        ..RowFilter::default()
+    };
+    lists::owners(db, &filter, chain)
 }
 
 fn list(
@@ -83,9 +99,10 @@ fn list(
     snapshot: PageHash,
     limit: u32,
 ) -> Result<RowList, StoreError> {
-    let (kinds, part) = (Vec::from_iter(lists::all_kinds()), (Order::OldestFirst, limit));
-    let keys = lists::merge(db, (owners, &kinds), window, part)?;
-    lists::read(db, &keys, part, |after| StatementCursor { after, snapshot }.to_string())
+    let kinds = Vec::from_iter(lists::all_kinds());
+    let extent = Extent { order: Order::OldestFirst, limit };
+    let keys = lists::merge(db, owners, &kinds, window, extent)?;
+    lists::read(db, &keys, extent, |after| StatementCursor { after, snapshot }.to_string())
 }
 
 fn sum_of(sums: &mut KindSums, kind: RowKind) -> &mut KindSum {
@@ -99,15 +116,17 @@ fn sum_period(
     to_ms: u64,
 ) -> Result<KindSums, StoreError> {
     let first_day = from_ms.checked_next_multiple_of(DAY_MS).unwrap_or(u64::MAX);
-    let (last_day, mut sums) = (day_of(to_ms), KindSums::new());
+    let last_day = day_of(to_ms);
+
+    let mut sums = KindSums::new();
     for &owner in owners {
         match owner {
             Owner::Total(total) if first_day < last_day => {
-                add_rows(db, owner, (from_ms, first_day), &mut sums)?;
-                add_days(db, total, (first_day, last_day), &mut sums)?;
-                add_rows(db, owner, (last_day, to_ms), &mut sums)?;
+                add_rows(db, owner, from_ms..first_day, &mut sums)?;
+                add_days(db, total, first_day..last_day, &mut sums)?;
+                add_rows(db, owner, last_day..to_ms, &mut sums)?;
             }
-            _ => add_rows(db, owner, (from_ms, to_ms), &mut sums)?,
+            _ => add_rows(db, owner, from_ms..to_ms, &mut sums)?,
         }
     }
     Ok(sums)
@@ -116,11 +135,11 @@ fn sum_period(
 fn add_days(
     db: &dyn Database,
     total: i64,
-    (from_ms, to_ms): (u64, u64),
+    period: Range<u64>,
     sums: &mut KindSums,
 ) -> Result<(), StoreError> {
     let sql = "SELECT kind, row_count, gains, losses FROM book_day WHERE total = ? AND day_ms >= ? AND day_ms < ?";
-    for row in db.rows(sql, params![total, bound(from_ms), bound(to_ms)])? {
+    for row in db.rows(sql, params![total, bound(period.start), bound(period.end)])? {
         let day = read_day(row)?;
         let sum = sum_of(sums, day.kind);
         sum.rows = sum.rows.saturating_add(day.rows);
@@ -133,14 +152,15 @@ fn add_days(
 fn add_rows(
     db: &dyn Database,
     owner: Owner,
-    (from_ms, to_ms): (u64, u64),
+    period: Range<u64>,
     sums: &mut KindSums,
 ) -> Result<(), StoreError> {
     for kind in lists::all_kinds() {
-        let (mut window, mut has_more) = (Window::of_period(from_ms, to_ms), from_ms < to_ms);
+        let mut window = Window::of_period(period.start, period.end);
+        let mut has_more = !period.is_empty();
         while has_more {
-            let part = (Order::OldestFirst, SCAN_ROWS);
-            let rows = lists::scan(db, (owner, kind), window, part, ", amount")?;
+            let extent = Extent { order: Order::OldestFirst, limit: SCAN_ROWS };
+            let rows = lists::scan(db, owner, kind, window, extent, ", amount")?;
             has_more = rows.len() == SCAN_ROWS as usize;
             for mut row in rows {
                 window.after = lists::take_key(&mut row)?;

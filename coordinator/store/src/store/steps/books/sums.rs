@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
-use super::{balances, batch, day_of, join_selector, lookup_key, split_selector, take_amount};
+use super::{
+    balances::{self, StoredTotal},
+    batch, day_of, join_selector, lookup_key, split_selector, take_amount,
+};
 use crate::store::{
     StoreError,
     books::{KindSum, WalletTotal},
@@ -98,8 +101,8 @@ pub(super) struct RowOwners {
 pub(super) struct RunningSums<'a> {
     db: &'a dyn Database,
     accounts: BTreeMap<AccountKey, Account>,
-    /// By wallet, chain and asset, each with its id.
-    totals: BTreeMap<(&'a str, &'a str, &'a str), (i64, WalletTotal)>,
+    /// By wallet, chain and asset.
+    totals: BTreeMap<(&'a str, &'a str, &'a str), StoredTotal>,
     /// By total, day and kind.
     days: BTreeMap<(i64, i64, RowKind), KindSum>,
 }
@@ -139,18 +142,22 @@ impl<'a> RunningSums<'a> {
         number: i64,
         direction: Direction,
     ) -> Result<RowOwners, StoreError> {
-        let (total_id, total) = match self.totals.entry((row.wallet_id(), &row.chain, &row.asset)) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => new.insert(load_total(self.db, row, number)?),
-        };
+        let StoredTotal { id: total_id, total } =
+            match self.totals.entry((row.wallet_id(), &row.chain, &row.asset)) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => new.insert(load_total(self.db, row, number)?),
+            };
+
         let key = AccountKey {
             selector: row.wallet.clone(),
             chain: row.chain.clone(),
             address: row.address.clone(),
             asset: row.asset.clone(),
         };
-        let account = self.accounts.entry(key);
-        let account = account.or_insert_with(|| Account { id: number, ..Account::default() });
+        let account = self
+            .accounts
+            .entry(key)
+            .or_insert_with(|| Account { id: number, ..Account::default() });
         let owners = RowOwners { total: *total_id, account: account.id, earlier: account.latest };
         account.is_changed = true;
         account.latest = match direction {
@@ -172,7 +179,10 @@ impl<'a> RunningSums<'a> {
     pub(super) fn save(self) -> Result<(), StoreError> {
         let mut accounts = Vec::new();
         for (key, account) in self.accounts {
-            let Some(latest) = account.latest.filter(|_| account.is_changed) else { continue };
+            if !account.is_changed {
+                continue;
+            }
+            let Some(latest) = account.latest else { continue };
             let (wallet, child) = split_selector(&key.selector);
             accounts.push(owned(params![
                 account.id,
@@ -190,7 +200,7 @@ impl<'a> RunningSums<'a> {
         }
         batch::insert(self.db, SAVE_ACCOUNTS, &accounts)?;
 
-        for (id, total) in self.totals.into_values() {
+        for StoredTotal { id, total } in self.totals.into_values() {
             self.db.change(
                 SAVE_TOTAL,
                 params![
@@ -213,7 +223,8 @@ impl<'a> RunningSums<'a> {
                 let sql = "DELETE FROM book_day WHERE total = ? AND day_ms = ? AND kind = ?";
                 self.db.change(sql, params![total, day_ms, kind])?;
             } else {
-                let (gains, losses) = (day.gains.to_string(), day.losses.to_string());
+                let gains = day.gains.to_string();
+                let losses = day.losses.to_string();
                 let rows = to_sql(day.rows)?;
                 self.db.change(SAVE_DAY, params![total, day_ms, kind, rows, gains, losses])?;
             }
@@ -254,13 +265,19 @@ fn change_balances(
 }
 
 /// Returns the total of a row, or a new one that has the row's number as its id.
-fn load_total(db: &dyn Database, row: &Row, number: i64) -> Result<(i64, WalletTotal), StoreError> {
+fn load_total(db: &dyn Database, row: &Row, number: i64) -> Result<StoredTotal, StoreError> {
     let stored = balances::find_totals(db, Some(row.wallet_id()), Some(&row.asset))?;
-    Ok(stored.into_iter().find(|(_, total)| total.chain == row.chain).unwrap_or_else(|| {
-        let (chain, asset) = (row.chain.clone(), row.asset.clone());
-        let wallet = row.wallet_id().to_owned();
-        (number, WalletTotal { wallet, chain, asset, ..WalletTotal::default() })
-    }))
+    if let Some(known) = stored.into_iter().find(|known| known.total.chain == row.chain) {
+        return Ok(known);
+    }
+
+    let total = WalletTotal {
+        wallet: row.wallet_id().to_owned(),
+        chain: row.chain.clone(),
+        asset: row.asset.clone(),
+        ..WalletTotal::default()
+    };
+    Ok(StoredTotal { id: number, total })
 }
 
 fn load_day(

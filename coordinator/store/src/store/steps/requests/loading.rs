@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use prost::{Message as _, bytes::Bytes};
 use quorate_proto::v1;
 
-use super::Row;
+use super::RequestRow;
 use crate::{
     state::State,
     store::{
@@ -43,20 +43,20 @@ pub(in crate::store::steps) fn ask_shown(
     Ok(ask_row(db, id)?.and_then(|row| Ok(row.record)))
 }
 
-pub(super) fn load_row(db: &dyn Database, id: RequestId) -> Result<Row, StoreError> {
+pub(super) fn load_row(db: &dyn Database, id: RequestId) -> Result<RequestRow, StoreError> {
     let receipts = ask_receipts(db, id)?;
     let mut row = ask_row(db, id)?.wait()?;
     row.record.receipts = receipts.wait()?;
     Ok(row)
 }
 
-fn ask_row(db: &dyn Database, id: RequestId) -> Result<Deferred<'_, Row>, StoreError> {
+fn ask_row(db: &dyn Database, id: RequestId) -> Result<Deferred<'_, RequestRow>, StoreError> {
     let sql = format!("SELECT {COLUMNS} FROM request WHERE id = ?");
     let row = db.ask_row(&sql, params![id.as_bytes()])?;
     let approvals = db.ask(APPROVALS, params![id.as_bytes()])?;
     Ok(row.and_then(move |row| {
         let mut row = row.ok_or(StoreError::NotFound)?;
-        Ok(Row { raw_hash: row.take(10)?, record: decode(id, row, approvals.wait()?)? })
+        Ok(RequestRow { raw_hash: row.take(10)?, record: decode(id, row, approvals.wait()?)? })
     }))
 }
 
@@ -107,7 +107,7 @@ fn decode(
     })
 }
 
-pub(in crate::store::steps) fn ask_receipts(
+fn ask_receipts(
     db: &dyn Database,
     id: RequestId,
 ) -> Result<Deferred<'_, BTreeMap<u16, Bytes>>, StoreError> {

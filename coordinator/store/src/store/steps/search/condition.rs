@@ -73,8 +73,8 @@ impl Rows {
     }
 
     fn select(&self, columns: &str, alias: &str) -> Sql {
-        let index = self.index.map(|index| format!(" INDEXED BY {index}"));
-        let (table, index) = (self.table, index.unwrap_or_default());
+        let table = self.table;
+        let index = self.index.map(|index| format!(" INDEXED BY {index}")).unwrap_or_default();
         Sql::new(&format!("SELECT {columns} FROM {table} AS {alias}{index} WHERE "), [])
             .append(&self.predicate)
     }
@@ -128,11 +128,16 @@ impl Condition {
         let max_rows = [Value::Number(i64::try_from(max_rows).unwrap_or(i64::MAX))];
         if !self.is_ordered {
             let beyond = self.list.select("1", "leader").push(" LIMIT 1 OFFSET ?", max_rows);
-            return Ok(beyond.rows(db)?.is_empty().then_some(range.from));
+            let is_short = beyond.rows(db)?.is_empty();
+            return Ok(if is_short { Some(range.from) } else { None });
         }
+
         let last =
             self.within("ALL", range).push(" ORDER BY 1 DESC, 2 DESC LIMIT 1 OFFSET ?", max_rows);
-        last.rows(db)?.pop().map_or(Ok(range.from), place).map(Some)
+        match last.rows(db)?.pop() {
+            Some(row) => place(row).map(Some),
+            None => Ok(Some(range.from)),
+        }
     }
 
     /// Returns the newest positions in this condition's list that meet all conditions.
@@ -152,7 +157,8 @@ impl Condition {
                 .push(") SELECT DISTINCT created_ms, number FROM leader WHERE ", [])
                 .append(&range.contains("number"))
         };
-        let lookups = all.iter().filter_map(|one| one.lookup.as_ref());
+
+        let lookups = all.iter().filter_map(|condition| condition.lookup.as_ref());
         for rows in lookups.filter(|rows| **rows != self.list) {
             sql = sql.and(&rows.contains(self.list.number()));
         }

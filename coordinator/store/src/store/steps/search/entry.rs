@@ -21,8 +21,11 @@ use crate::store::{
     steps::{conflicts, hashes, legacy},
 };
 
-/// Maximum requests, intent bytes and transfers per batch. Payments wait while a batch is written.
-pub(super) const BATCH: (u16, usize, usize) = (128, 2 << 20, 512);
+/// The most requests in one batch. Payments wait while a batch is written.
+pub(super) const BATCH_REQUESTS: u16 = 128;
+/// A batch is also full with this many bytes of intents, or this many transfers.
+const BATCH_BYTES: usize = 2 << 20;
+const BATCH_TRANSFERS: usize = 512;
 /// The number of requests that one round trip reads. It is small because intents can be large.
 const READ_AHEAD: usize = 16;
 
@@ -68,14 +71,25 @@ pub(super) struct Gatherer<'a> {
 
 impl<'a> Gatherer<'a> {
     pub(super) fn new(db: &'a dyn Database, keys: &'a KeyFinder) -> Self {
-        let (policies, hashes) = Default::default();
-        Self { db, keys, policies, bytes: 0, entries: Vec::new(), hashes }
+        Self {
+            db,
+            keys,
+            policies: BTreeMap::new(),
+            bytes: 0,
+            entries: Vec::new(),
+            hashes: BTreeMap::new(),
+        }
     }
 
     pub(super) fn is_full(&self) -> bool {
-        let transfers: usize =
-            self.entries.iter().map(|one| one.transfers.len().max(one.conflict_keys.len())).sum();
-        self.entries.len() >= usize::from(BATCH.0) || self.bytes >= BATCH.1 || transfers >= BATCH.2
+        let transfers: usize = self
+            .entries
+            .iter()
+            .map(|entry| entry.transfers.len().max(entry.conflict_keys.len()))
+            .sum();
+        self.entries.len() >= usize::from(BATCH_REQUESTS)
+            || self.bytes >= BATCH_BYTES
+            || transfers >= BATCH_TRANSFERS
     }
 
     /// Adds requests in order until the batch is full. Returns how many of them it has covered.
@@ -114,40 +128,51 @@ impl<'a> Gatherer<'a> {
         let bytes: Vec<u8> = row.take(4)?;
         self.bytes = self.bytes.saturating_add(bytes.len());
         let status = v1::RequestStatus::decode(row.take::<Bytes>(5)?).unwrap_or_default();
-        let signed = SignedIntent::decode(&bytes).ok();
-        let hash = signed.and_then(|signed| hashes::of(signed.intent(), &status.signed_tx));
-        self.hashes.extend(hash.map(|hash| (id, hash)));
+        if let Ok(signed) = SignedIntent::decode(&bytes)
+            && let Some(hash) = hashes::of(signed.intent(), &status.signed_tx)
+        {
+            self.hashes.insert(id, hash);
+        }
         Ok(())
     }
 
     /// Adds the entry for a row of [`REQUEST`]. An undecodable request is indexed by its other
     /// fields.
     fn add_entry(&mut self, id: RequestId, mut row: Row) -> Result<(), StoreError> {
-        let (number, created_ms) = (row.take(0)?, row.take(1)?);
+        let number = row.take(0)?;
+        let created_ms = row.take(1)?;
         let bytes: Vec<u8> = row.take(4)?;
         self.bytes = self.bytes.saturating_add(bytes.len());
-        let (chain, note, decoded) = match SignedIntent::decode(&bytes) {
-            Ok(signed) => {
-                let status = v1::RequestStatus::decode(row.take::<Bytes>(5)?).unwrap_or_default();
-                self.read_policy(&status.policy_hash)?;
-                let intent = signed.intent();
-                let decoded = self.decode(intent, &status.policy_hash);
-                self.hashes.extend(hashes::of(intent, &status.signed_tx).map(|hash| (id, hash)));
-                (intent.chain.clone(), intent.note.clone(), decoded)
-            }
-            Err(_) => Default::default(),
-        };
 
-        let (transfers, mut conflict_keys) = decoded
-            .map(|decoded| (decoded.transfers, exclusive_keys(&decoded.conflicts)))
-            .unwrap_or_default();
+        let mut chain = String::new();
+        let mut note = String::new();
+        let mut transfers = Vec::new();
+        let mut conflict_keys = Vec::new();
+        if let Ok(signed) = SignedIntent::decode(&bytes) {
+            let intent = signed.intent();
+            chain.clone_from(&intent.chain);
+            note.clone_from(&intent.note);
+
+            let status = v1::RequestStatus::decode(row.take::<Bytes>(5)?).unwrap_or_default();
+            self.read_policy(&status.policy_hash)?;
+            if let Some(decoded) = self.decode(intent, &status.policy_hash) {
+                conflict_keys = exclusive_keys(&decoded.conflicts);
+                transfers = decoded.transfers;
+            }
+            if let Some(hash) = hashes::of(intent, &status.signed_tx) {
+                self.hashes.insert(id, hash);
+            }
+        }
+
         // The migration copies only the keys that a request still held, so compare the number.
         if usize::try_from(row.count(6)?).unwrap_or(usize::MAX) >= conflict_keys.len() {
             conflict_keys.clear();
         }
 
         let mut words = terms::words(&[row.take(2)?, row.take(3)?, note.clone()].join(" "));
-        words.extend(Chain::parse(&chain).map(terms::of_chain));
+        if let Ok(chain) = Chain::parse(&chain) {
+            words.insert(terms::of_chain(chain));
+        }
         let term = |term| [Value::Number(number), Value::Number(created_ms), Value::Text(term)];
         let transfer = |(ordinal, transfer): (i64, Transfer)| {
             [

@@ -56,9 +56,10 @@ impl<'a> Groups<'a> {
         if let Some(known) = self.conflicts.get(&id) {
             return Ok(Rc::clone(known));
         }
+
         let found: Rc<[_]> = conflicts::find(self.db, &ConflictQuery::Stored(id))?.into();
-        let unread = found.iter().filter(|one| !self.members.contains_key(&one.id));
-        let places: Vec<_> = unread.map(|one| one.place).collect();
+        let unread = found.iter().filter(|other| !self.members.contains_key(&other.id));
+        let places: Vec<_> = unread.map(|other| other.place).collect();
         let (payments, _) = shown::payments(self.db, &places)?;
         self.load(payments)?;
         self.conflicts.insert(id, Rc::clone(&found));
@@ -68,7 +69,7 @@ impl<'a> Groups<'a> {
     /// Returns the conflicting requests that are indexed. Archived ones are not.
     fn rivals(&mut self, member: &Member) -> Result<Vec<Rc<Member>>, StoreError> {
         let conflicts = self.conflicts(member)?;
-        let members = conflicts.iter().filter_map(|one| self.members.get(&one.id));
+        let members = conflicts.iter().filter_map(|other| self.members.get(&other.id));
         Ok(members.cloned().collect())
     }
 
@@ -77,9 +78,11 @@ impl<'a> Groups<'a> {
         if let Some(known) = self.primaries.get(&member.payment.id) {
             return Ok(Rc::clone(known));
         }
+
         let rivals = self.rivals(member)?;
-        let ids = rivals.iter().chain([member]).map(|one| one.payment.id);
+        let ids = rivals.iter().chain([member]).map(|other| other.payment.id);
         let ids: BTreeSet<RequestId> = ids.collect();
+
         let mut primary = member;
         for candidate in rivals.iter().filter(|rival| rival.supersedes(member)) {
             let others = self.rivals(candidate)?;
@@ -92,6 +95,7 @@ impl<'a> Groups<'a> {
                 break;
             }
         }
+
         self.primaries.insert(member.payment.id, Rc::clone(primary));
         Ok(Rc::clone(primary))
     }
@@ -114,23 +118,26 @@ impl<'a> Groups<'a> {
     pub(super) fn describe(&mut self, member: &Rc<Member>) -> Result<Payment, StoreError> {
         let mut payment = member.payment.clone();
         let mut approvers = BTreeSet::new();
-        for one in self.versions(member)? {
-            let version = self.version(&one);
-            if version.id == payment.id || (one.may_be_signed() && one.totals == member.totals) {
+        for other in self.versions(member)? {
+            let version = self.version(&other);
+            if version.id == payment.id || (other.may_be_signed() && other.totals == member.totals)
+            {
                 approvers.extend(version.approvers.iter().cloned());
             }
             payment.versions.push(version);
         }
         payment.approvers = approvers.into_iter().collect();
+
         let conflicts = self.conflicts(member)?;
-        let ids = conflicts.iter().map(|one| one.id);
-        let is_version = |id: &RequestId| payment.versions.iter().any(|one| one.id == *id);
+        let ids = conflicts.iter().map(|other| other.id);
+        let is_version = |id: &RequestId| payment.versions.iter().any(|other| other.id == *id);
         payment.conflicts_with = ids.filter(|id| !is_version(id)).collect();
         Ok(payment)
     }
 
     fn version(&self, member: &Member) -> Version {
-        let (payment, source) = (&member.payment, self.approval_source(member));
+        let payment = &member.payment;
+        let source = self.approval_source(member);
         let approvers = &source.unwrap_or(member).approvers;
         Version {
             id: payment.id,
@@ -150,8 +157,8 @@ impl<'a> Groups<'a> {
         if !member.may_be_signed() || !member.approvers.is_empty() {
             return None;
         }
-        let replaced = |one: &Member| self.members.get(&one.replaces?).map(Rc::as_ref);
-        core::iter::successors(replaced(member), |one| replaced(one))
+        let replaced = |other: &Member| self.members.get(&other.replaces?).map(Rc::as_ref);
+        core::iter::successors(replaced(member), |other| replaced(other))
             .take(self.members.len())
             .filter(|earlier| member.totals.is_empty() || earlier.totals == member.totals)
             .find(|earlier| !earlier.approvers.is_empty())

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    entry::{self, BATCH, Entry, Gatherer, MissingPart},
+    entry::{self, BATCH_REQUESTS, Entry, Gatherer, MissingPart},
     insist_on_indexes, start_of,
 };
 use crate::store::{
@@ -21,10 +21,12 @@ use crate::store::{
 /// not wait too long for it.
 const BACKLOG: i64 = 50_000;
 
-/// The row of `payment_index_mark`.
+/// The progress of the index: the row of `payment_index_mark`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Mark {
+    /// The last event that it covers.
     seq: i64,
+    /// The position from which it has all requests.
     back_to: ListCursor,
 }
 
@@ -68,6 +70,7 @@ pub(in crate::store) fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Ba
     let (cut, _) = event_table::cut_at(db)?;
     let last = db.row("SELECT seq FROM event ORDER BY seq DESC LIMIT 1", params![])?;
     let last = last.map_or(Ok(cut), |mut row| row.take(0))?;
+
     let mut gatherer = Gatherer::new(db, keys);
     let mut after = before;
     if before.seq < cut.max(last.saturating_sub(BACKLOG)) {
@@ -78,6 +81,7 @@ pub(in crate::store) fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Ba
     if after.back_to != start_of(0) && !gatherer.is_full() {
         after.back_to = older(db, &mut gatherer, after.back_to)?;
     }
+
     let indexed = if after.seq < last {
         Indexed::Behind
     } else if after.back_to == start_of(0) {
@@ -96,7 +100,7 @@ fn newer(
     seq: i64,
 ) -> Result<Option<i64>, StoreError> {
     let sql = "SELECT seq, request, kind FROM event WHERE seq > ? AND kind IN ('submit', 'release') ORDER BY seq LIMIT ?";
-    let mut rows = db.rows(sql, params![seq, BATCH.0])?;
+    let mut rows = db.rows(sql, params![seq, BATCH_REQUESTS])?;
 
     let mut requests = Vec::new();
     for row in &mut rows {
@@ -116,7 +120,7 @@ fn older(
     let mut rows = db.rows(
         "SELECT created_ms, rowid, id FROM request INDEXED BY request_page WHERE archived_ms IS NULL AND (created_ms, rowid) < (?, ?) \
          ORDER BY created_ms DESC, rowid DESC LIMIT ?",
-        params![bound(place.created_ms), bound(place.number), BATCH.0],
+        params![bound(place.created_ms), bound(place.number), BATCH_REQUESTS],
     )?;
 
     let mut requests = Vec::new();
@@ -137,7 +141,7 @@ fn add_rows(
     requests: &[(RequestId, MissingPart)],
 ) -> Result<Option<Row>, StoreError> {
     let covered = gatherer.add(requests)?;
-    let may_continue = gatherer.is_full() || rows.len() == usize::from(BATCH.0);
+    let may_continue = gatherer.is_full() || rows.len() == usize::from(BATCH_REQUESTS);
     if !may_continue {
         return Ok(None);
     }
@@ -153,8 +157,12 @@ fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {
         let is_behind = batch.indexed == Indexed::Behind || now.seq < batch.after.seq;
         return Ok(if is_behind { Indexed::Behind } else { Indexed::Newest });
     }
+
     entry::insert(db, batch.entries)?;
-    batch.hashes.iter().try_for_each(|(id, hash)| hashes::record(db, *id, hash))?;
+    for (id, hash) in &batch.hashes {
+        hashes::record(db, *id, hash)?;
+    }
+
     let Mark { seq, back_to } = batch.after;
     db.change(
         "UPDATE payment_index_mark SET seq = ?, created_ms = ?, number = ?",

@@ -70,7 +70,9 @@ pub(super) fn load(db: &dyn Database, payments: Vec<Payment>) -> Result<Vec<Memb
     let ids: Vec<RequestId> = payments.iter().map(|payment| payment.id).collect();
     let ids: Vec<_> = ids.iter().map(|id| Param::Bytes(id.as_bytes())).collect();
     let mut approvers = approvers(db, &ids)?;
-    let mut payments: BTreeMap<_, _> = payments.into_iter().map(|one| (one.id, one)).collect();
+    let mut payments: BTreeMap<_, _> =
+        payments.into_iter().map(|payment| (payment.id, payment)).collect();
+
     let mut members = Vec::new();
     for_each_row(db, DETAILS, &ids, |mut row| {
         let payment = payments.remove(&row.take(0)?).ok_or(UNREADABLE)?;
@@ -105,9 +107,12 @@ fn approvers(
         }
         Ok(())
     })?;
+
     let mut approvers: BTreeMap<RequestId, BTreeSet<String>> = BTreeMap::new();
-    for ((id, person), _) in votes.into_iter().filter(|(_, approves)| *approves) {
-        approvers.entry(id).or_default().insert(person);
+    for ((id, person), approves) in votes {
+        if approves {
+            approvers.entry(id).or_default().insert(person);
+        }
     }
     Ok(approvers)
 }
@@ -119,14 +124,14 @@ fn hash(payment: &Payment, status: &v1::RequestStatus, has_keys: bool) -> Option
     let is_transaction = if implementation(chain.family()).info().always_has_conflict_key {
         has_keys
     } else {
-        payment.transfers.iter().any(|one| one.kind != Kind::Message)
+        payment.transfers.iter().any(|transfer| transfer.kind != Kind::Message)
     };
-    transaction_hash(chain, &status.signed_tx).filter(|_| is_transaction)
+    if is_transaction { transaction_hash(chain, &status.signed_tx) } else { None }
 }
 
 fn totals(payment: &Payment) -> BTreeMap<(Kind, Asset, Address), Amount> {
     let mut totals = BTreeMap::new();
-    for transfer in payment.transfers.iter().filter(|one| !one.is_empty()) {
+    for transfer in payment.transfers.iter().filter(|transfer| !transfer.is_empty()) {
         let recipient = (transfer.kind, transfer.asset, transfer.to);
         let total = totals.entry(recipient).or_insert(Amount::ZERO);
         *total = total.saturating_add(transfer.amount);

@@ -65,8 +65,10 @@ pub(in crate::store) fn resembling(
     let zero = terms::of_amount(Amount::ZERO);
     let mut paid = Vec::new();
     for recipient in candidates {
-        if exists(db, PAYMENT, params![recipient, zero])? {
-            paid.extend(Address::parse(&recipient).ok());
+        if exists(db, PAYMENT, params![recipient, zero])?
+            && let Ok(address) = Address::parse(&recipient)
+        {
+            paid.push(address);
         }
     }
     Ok(paid)

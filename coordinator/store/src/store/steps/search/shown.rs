@@ -39,7 +39,8 @@ pub(super) fn payments(
         known.insert(row.count(0)?, (row.count(1)?, payment(row)?));
     }
 
-    let (mut taken, mut transfers_left) = (Vec::new(), TRANSFERS);
+    let mut taken = Vec::new();
+    let mut transfers_left = TRANSFERS;
     for place in places {
         taken.push(*place);
         transfers_left =

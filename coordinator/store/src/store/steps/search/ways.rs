@@ -1,5 +1,5 @@
-//! Expands a search into alternative sets of conditions. Its text may be words, an id prefix or an
-//! address, and an address also matches its token accounts.
+//! Expands a search into *ways* to match it, each a set of conditions. Its text may be words, an id
+//! prefix or an address, and an address also matches its token accounts.
 
 use std::collections::BTreeSet;
 
@@ -25,17 +25,14 @@ const ID_DIGITS: usize = 8;
 /// The most tokens outside the policy whose accounts are derived for a search without an asset.
 const MINTS: usize = 64;
 
-/// Returns the alternatives of a search. A payment matches if it meets all conditions of one. The
+/// Returns the ways to match a search. A payment matches if it meets all conditions of one. The
 /// most selective conditions come first.
 pub(super) fn of(
     db: &dyn Database,
     search: &Search,
     known: &BTreeSet<Asset>,
 ) -> Result<Vec<Vec<Condition>>, StoreError> {
-    let recipients = match search.recipient {
-        Some(owner) => accounts(db, owner, search, known)?.into_iter().map(Some).collect(),
-        None => vec![None],
-    };
+    let recipients = recipients_of(db, search.recipient, search, known)?;
 
     let text = search.text.as_deref().unwrap_or_default().trim();
     let mut ways = Vec::new();
@@ -49,13 +46,11 @@ pub(super) fn of(
     }
 
     for other in &search.alternatives {
-        let named = match other.recipient {
-            Some(owner) => accounts(db, owner, search, known)?.into_iter().map(Some).collect(),
-            None => vec![None],
-        };
-        for account in named {
+        for account in recipients_of(db, other.recipient, search, known)? {
             let mut conditions = transfer(other, account);
-            conditions.extend(other.chain.map(|chain| term(&terms::of_chain(chain))));
+            if let Some(chain) = other.chain {
+                conditions.push(term(&terms::of_chain(chain)));
+            }
             ways.extend(recipients.iter().map(|to| way(search, conditions.clone(), *to)));
         }
     }
@@ -65,7 +60,9 @@ pub(super) fn of(
 
 fn way(search: &Search, mut conditions: Vec<Condition>, to: Option<Address>) -> Vec<Condition> {
     conditions.extend(transfer(search, to));
-    conditions.extend(search.chain.map(|chain| term(&terms::of_chain(chain))));
+    if let Some(chain) = search.chain {
+        conditions.push(term(&terms::of_chain(chain)));
+    }
     conditions.push(request(search));
     conditions
 }
@@ -92,7 +89,9 @@ fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>,
 
     let ends = [format!("{text:0<64}"), format!("{text:f<64}")].map(hex::decode);
     let mut requests = Vec::new();
-    if let (ID_DIGITS.., [Ok(first), Ok(last)]) = (text.len(), ends) {
+    if text.len() >= ID_DIGITS
+        && let [Ok(first), Ok(last)] = ends
+    {
         let sql =
             "SELECT created_ms, rowid FROM request WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 8";
         requests = db.rows(sql, params![first, last])?;
@@ -114,8 +113,8 @@ fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>,
     Ok(interpretations)
 }
 
-/// The condition on wallet and state. Without either it lists all requests, so that every
-/// alternative has an ordered list. Attempts and retries are no payments of their own.
+/// The condition on wallet and state. Without either it lists all requests, so that every way
+/// has an ordered list. Attempts and retries are no payments of their own.
 fn request(search: &Search) -> Condition {
     let wallet = search.wallet.as_ref().map(|name| equal("wallet", name));
     let state = search.state.map(|state| equal("state", &state.as_str()));
@@ -128,35 +127,69 @@ fn request(search: &Search) -> Condition {
         index: Some(pages::index(wallet.is_some(), state.is_some())),
         predicate: wallet.iter().chain(&state).fold(kept, Sql::and),
     };
-    Condition { lookup: wallet.or(state).map(|_| list.clone()), list, is_ordered: true }
+    let lookup = if wallet.is_some() || state.is_some() { Some(list.clone()) } else { None };
+    Condition { lookup, list, is_ordered: true }
 }
 
 /// The conditions on recipient, asset and amount: a list for each, and one combined lookup, because
 /// they must hold for the same transfer.
 fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
-    let rows = |index, predicate| Rows { table: "payment_transfer", index, predicate };
-    let to = to.map(|to| equal("recipient", &to));
+    let recipient = to.map(|to| equal("recipient", &to));
     let asset = search.asset.map(|asset| equal("asset", &asset));
-    let amount = search.min_amount.or(search.max_amount).map(|_| {
-        let ends =
-            [search.min_amount.unwrap_or(Amount::ZERO), search.max_amount.unwrap_or(Amount::MAX)];
-        Sql::new("amount BETWEEN ? AND ?", ends.map(|end| Value::Bytes(terms::of_amount(end))))
-    });
-    let all = [&to, &asset, &amount].into_iter().flatten().cloned();
-    let all = all.reduce(|all, one| all.and(&one));
-    let by_amount = amount.map(|amount| match asset.clone() {
-        Some(asset) => rows(Some("payment_by_asset_amount"), asset.and(&amount)),
-        None => rows(Some("payment_by_amount"), amount),
-    });
-    let by_recipient = to.map(|predicate| rows(Some("payment_by_recipient"), predicate));
-    let by_asset = asset.map(|predicate| rows(Some("payment_by_asset"), predicate));
-    let index = by_recipient.as_ref().or(by_asset.as_ref()).and_then(|rows| rows.index);
-    let mut lookup = all.map(|predicate| rows(index, predicate));
-    let lists = [(by_recipient, true), (by_amount, false), (by_asset, true)];
-    let condition = |(list, is_ordered): (Option<Rows>, bool)| {
-        Some(Condition { list: list?, is_ordered, lookup: lookup.take() })
+    let amount = amount_range(search);
+    let predicates = [&recipient, &asset, &amount].into_iter().flatten().cloned();
+    let Some(all) = predicates.reduce(|all, next| all.and(&next)) else { return Vec::new() };
+
+    let rows = |index, predicate| Rows { table: "payment_transfer", index, predicate };
+    let listed = |index, predicate| Condition {
+        list: rows(Some(index), predicate),
+        is_ordered: true,
+        lookup: None,
     };
-    lists.into_iter().filter_map(condition).collect()
+    let lookup_index = match (&recipient, &asset) {
+        (Some(_), _) => Some("payment_by_recipient"),
+        (None, Some(_)) => Some("payment_by_asset"),
+        (None, None) => None,
+    };
+
+    let mut conditions = Vec::new();
+    if let Some(recipient) = recipient {
+        conditions.push(listed("payment_by_recipient", recipient));
+    }
+    if let Some(amount) = amount {
+        let by_amount = match &asset {
+            Some(asset) => listed("payment_by_asset_amount", asset.clone().and(&amount)),
+            None => listed("payment_by_amount", amount),
+        };
+        conditions.push(Condition { is_ordered: false, ..by_amount });
+    }
+    if let Some(asset) = asset {
+        conditions.push(listed("payment_by_asset", asset));
+    }
+    if let Some(first) = conditions.first_mut() {
+        first.lookup = Some(rows(lookup_index, all));
+    }
+    conditions
+}
+
+fn amount_range(search: &Search) -> Option<Sql> {
+    if search.min_amount.is_none() && search.max_amount.is_none() {
+        return None;
+    }
+    let ends =
+        [search.min_amount.unwrap_or(Amount::ZERO), search.max_amount.unwrap_or(Amount::MAX)];
+    Some(Sql::new("amount BETWEEN ? AND ?", ends.map(|end| Value::Bytes(terms::of_amount(end)))))
+}
+
+/// Returns the recipients that stand for an owner. Without one, the single entry matches any.
+fn recipients_of(
+    db: &dyn Database,
+    owner: Option<Address>,
+    search: &Search,
+    known: &BTreeSet<Asset>,
+) -> Result<Vec<Option<Address>>, StoreError> {
+    let Some(owner) = owner else { return Ok(vec![None]) };
+    Ok(accounts(db, owner, search, known)?.into_iter().map(Some).collect())
 }
 
 /// Returns an address and those of its token accounts that appear in a request.
@@ -191,18 +224,22 @@ fn mints(
     known: &BTreeSet<Asset>,
 ) -> Result<Vec<Address>, StoreError> {
     let next = "SELECT asset FROM payment_transfer WHERE asset > ? ORDER BY asset LIMIT 1";
-    let (mut mints, mut last) = (Vec::new(), prefix.to_owned());
+    let mut mints = Vec::new();
+    let mut last = prefix.to_owned();
     let mut remaining = MINTS;
     while let Some(mut row) = db.row(next, params![last])? {
         last = row.take(0)?;
-        let Some(asset) = Asset::parse(&last).ok().filter(|_| last.starts_with(prefix)) else {
+        if !last.starts_with(prefix) {
             break;
-        };
+        }
+        let Ok(asset) = Asset::parse(&last) else { break };
         if !known.contains(&asset) {
             remaining =
                 remaining.checked_sub(1).ok_or(StoreError::TooManyTokens { bound: MINTS })?;
         }
-        mints.extend(token_address(asset));
+        if let Some(mint) = token_address(asset) {
+            mints.push(mint);
+        }
     }
     Ok(mints)
 }

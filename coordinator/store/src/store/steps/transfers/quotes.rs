@@ -152,7 +152,8 @@ pub(in crate::store) fn wanted(
 
 /// Stores the quotes of a report that a caller has asked for, unless a later report's are stored.
 pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Result<(), StoreError> {
-    let (issued, latest) = (to_sql(report.issued_ms)?, to_sql(latest_report_ms(now_ms))?);
+    let issued = to_sql(report.issued_ms)?;
+    let latest = to_sql(latest_report_ms(now_ms))?;
     for quote in &report.quotes {
         if !report.wallets.contains(wallet_id(&quote.wallet)) {
             continue;

@@ -1,0 +1,194 @@
+//! Shows a judge the quota reservations and the spending on a limit counter, without those of the
+//! request under decision.
+
+use std::collections::BTreeMap;
+
+use prost::bytes::Bytes;
+use quorate_policy::{
+    amount::Amount,
+    limit_counter::{CountedQuantity, LimitCounter},
+    quota_share::QuotaShare,
+};
+
+use super::{Entry, ask_counted};
+use crate::store::{
+    RequestId, StoreError,
+    bookings::{Booked, Books, EVERYBODY, Plan},
+    sql::{params, to_sql},
+    steps::{
+        debit_versions,
+        ledger::{View, WindowTotal},
+        read_cache::BoundQuery,
+    },
+};
+
+/// Subtracts a quota share from its bucket, and any shortfall from the nearest buckets.
+fn subtract(buckets: &mut [(u64, QuotaShare)], entry: Entry) {
+    let mut rest = entry.share;
+    let mut order: Vec<&mut (u64, QuotaShare)> = buckets.iter_mut().collect();
+    order.sort_by_key(|(at_ms, _)| (at_ms.abs_diff(entry.at_ms), *at_ms));
+    for (_, share) in order {
+        let taken = rest.min(*share);
+        *share = share.saturating_sub(taken);
+        rest = rest.saturating_sub(taken);
+    }
+}
+
+impl View<'_> {
+    fn read_reserved(
+        &self,
+        counter: &LimitCounter,
+        version: Option<[u8; 32]>,
+        since_ms: u64,
+    ) -> Result<Booked, StoreError> {
+        let name = counter.digest();
+        let sums = self.db.ask(
+            "SELECT node, at_ms, until_ms, part FROM booked_sum WHERE meter = ? AND at_ms >= ?",
+            params![name, to_sql(since_ms)?],
+        )?;
+        let own = ask_counted(self.db, &version.unwrap_or(*self.own.as_bytes()), &name)?;
+        let quota_holders = self.db.ask("SELECT node, full_before_ms FROM keeper", params![])?;
+        let since = self.db.ask_row("SELECT since_ms FROM meter WHERE name = ?", params![name])?;
+
+        // During a counter's first window, the judge goes on to sum the ledger.
+        self.prefetch_window(counter.scope(), since_ms)?;
+        self.reads.prefetch(debit_versions::any_versioned_query(version, to_sql(since_ms)?))?;
+
+        let mut buckets: BTreeMap<u16, Vec<(u64, QuotaShare)>> = BTreeMap::new();
+        for mut row in sums.wait()? {
+            let (node, entry) = Entry::read(&mut row)?;
+            buckets.entry(node).or_default().push((entry.at_ms, entry.share));
+        }
+
+        for (node, own) in own.wait()? {
+            if own.at_ms >= since_ms
+                && let Some(buckets) = buckets.get_mut(&node)
+            {
+                subtract(buckets, own);
+            }
+        }
+
+        let mut full_before = BTreeMap::new();
+        for mut row in quota_holders.wait()? {
+            full_before.insert(row.take(0)?, row.count(1)?);
+        }
+        Ok(Booked {
+            steps: buckets,
+            full_before,
+            complete_since: since.wait()?.map(|mut row| row.count(0)).transpose()?,
+        })
+    }
+
+    fn read_refundable(
+        &self,
+        counter: &LimitCounter,
+        since_ms: u64,
+    ) -> Result<BTreeMap<u16, QuotaShare>, StoreError> {
+        let rows = self.reads.rows(BoundQuery::new(
+            "SELECT node, at_ms, until_ms, part FROM booked WHERE request IN (SELECT request FROM owed) AND meter = ? AND at_ms >= ?",
+            params![counter.digest(), to_sql(since_ms)?],
+        ))?;
+        let mut totals = BTreeMap::new();
+        for mut row in rows {
+            let (node, entry) = Entry::read(&mut row)?;
+            let total = totals.entry(node).or_insert(QuotaShare::ZERO);
+            *total = total.saturating_add(entry.share);
+        }
+        Ok(totals)
+    }
+
+    fn read_unreserved(
+        &self,
+        counter: &LimitCounter,
+        since_ms: u64,
+    ) -> Result<QuotaShare, StoreError> {
+        let rows = self.reads.rows(BoundQuery::new(
+            "SELECT node, at_ms, until_ms, part FROM booked WHERE request IN \
+             (SELECT id FROM request WHERE state IN ('announced', 'approved', 'reserved', 'signing') UNION SELECT request FROM owed) \
+             AND request <> ? AND meter = ? AND at_ms >= ? \
+             AND NOT EXISTS (SELECT 1 FROM booked AS share WHERE share.request = booked.request AND share.node <> ?)",
+            params![self.own.as_bytes(), counter.digest(), to_sql(since_ms)?, EVERYBODY],
+        ))?;
+        let mut total = QuotaShare::ZERO;
+        for mut row in rows {
+            total = total.saturating_add(Entry::read(&mut row)?.1.share);
+        }
+        Ok(total)
+    }
+}
+
+impl Books for View<'_> {
+    fn booked(&self, counter: &LimitCounter, version: Option<[u8; 32]>, since_ms: u64) -> Booked {
+        self.or_on_error(self.read_reserved(counter, version, since_ms), Booked::default())
+    }
+
+    fn spent(&self, counter: &LimitCounter, since_ms: u64) -> QuotaShare {
+        let spent = self.window(counter.scope(), since_ms);
+        self.or_on_error(spent.map(|spent| counted(counter, spent)), QuotaShare::ENDLESS)
+    }
+
+    fn spent_by_payments(
+        &self,
+        counter: &LimitCounter,
+        version: Option<[u8; 32]>,
+        since_ms: u64,
+    ) -> QuotaShare {
+        let spent = self.payments_in_window(counter.scope(), version, since_ms);
+        self.or_on_error(spent.map(|spent| counted(counter, spent)), QuotaShare::ENDLESS)
+    }
+
+    fn refundable(&self, counter: &LimitCounter, since_ms: u64) -> BTreeMap<u16, QuotaShare> {
+        self.or_on_error(self.read_refundable(counter, since_ms), BTreeMap::new())
+    }
+
+    fn unreserved(&self, counter: &LimitCounter, since_ms: u64) -> QuotaShare {
+        self.or_on_error(self.read_unreserved(counter, since_ms), QuotaShare::ZERO)
+    }
+
+    fn report_conflict_keys(&self, keys: &[[u8; 32]]) {
+        self.conflict_keys.replace(keys.to_vec());
+        for key in keys {
+            self.or_on_error(self.reads.prefetch(self.held_query(key)), ());
+        }
+    }
+
+    fn approval_arrivals(&self, embedded: &[RequestId], now_ms: u64) -> Vec<(Bytes, u64)> {
+        self.or_on_error(self.read_approval_arrivals(embedded, now_ms), Vec::new())
+    }
+
+    fn divide(&self, plan: Plan) {
+        self.plan.replace(Some(plan));
+    }
+}
+
+/// Reservations as if nothing had been spent. A transfer is checked against them once its own
+/// attempt is reserved, which must not count against it.
+pub(in crate::store::steps) struct NoReservations<'a>(pub(in crate::store::steps) &'a dyn Books);
+
+impl Books for NoReservations<'_> {
+    fn booked(&self, _: &LimitCounter, _: Option<[u8; 32]>, _: u64) -> Booked {
+        Booked::default()
+    }
+
+    fn spent(&self, _: &LimitCounter, _: u64) -> QuotaShare {
+        QuotaShare::ZERO
+    }
+
+    fn omits_spending(&self) -> bool {
+        true
+    }
+
+    fn approval_arrivals(&self, embedded: &[RequestId], now_ms: u64) -> Vec<(Bytes, u64)> {
+        self.0.approval_arrivals(embedded, now_ms)
+    }
+
+    fn divide(&self, _: Plan) {}
+}
+
+/// Picks the sum or the count, whichever the counter limits.
+fn counted(counter: &LimitCounter, spent: WindowTotal) -> QuotaShare {
+    match counter.counted() {
+        CountedQuantity::Amounts => QuotaShare::of(spent.sum, 1),
+        CountedQuantity::Requests => QuotaShare::of(Amount::from_u64(spent.count), 1),
+    }
+}
