@@ -10,12 +10,11 @@
 //! it. The *change counter* rises with every change of a transfer. A *quote* is a relayer's
 //! statement of an address's balance and current fee.
 //!
-//! A store that was restored from a backup may have *forgotten* transfers that the nodes have. If
+//! A store that was restored from a backup may have *lost* transfers that the nodes have. If
 //! an initiator submits such a payment again, the new request is its *repetition*.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt,
     sync::Arc,
 };
 
@@ -25,13 +24,13 @@ use quorate_proto::v1::{self, CopyCursor, Quote, QuoteQuery};
 
 use super::{
     Answer, Decided, Judge, NewRequest, Reach, RequestId, Store,
-    runner::{AnyDatabase, Runs},
+    runner::Runner,
     steps::{
         requests,
         search::paid,
         transfers as steps,
         transfers::{
-            balances, catch_up, lists, quotes, recall,
+            balances, catch_up, lists, quotes, relearning,
             reports::{self, LeaseState},
         },
     },
@@ -39,10 +38,12 @@ use super::{
 use crate::{
     ids::{IdempotencyKey, TransferId},
     transfer_machine::{
-        ClosingOutcome, NewReport, ObserverRules, RecalledAttempt, TransferEvent, TransferRecord,
+        ClosingOutcome, NewReport, ObserverRules, RelearntAttempt, TransferEvent, TransferRecord,
         TransferState,
     },
 };
+
+pub(crate) mod encoding;
 
 /// The filter of a list of transfers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -125,29 +126,17 @@ pub struct StoredQuote {
 }
 
 /// Access to the transfers of a store. Every method is one atomic, durable step.
-#[derive(Clone)]
-pub struct TransferStore(Arc<dyn Runs>);
-
-impl fmt::Debug for TransferStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TransferStore").finish_non_exhaustive()
-    }
-}
+#[derive(Clone, Debug)]
+pub struct TransferStore(Arc<Store>);
 
 impl TransferStore {
-    /// Returns both views of a [`Sqlite`](super::Sqlite) or [`Postgres`](super::Postgres) store.
     #[must_use]
-    pub fn with_store(store: impl Runs + fmt::Debug + 'static) -> (Arc<dyn Store>, Self) {
-        Self(Arc::new(store)).into_views()
+    pub const fn new(store: Arc<Store>) -> Self {
+        Self(store)
     }
 
-    /// Not generic, so that the steps of [`Store`] are compiled once for both databases.
-    fn into_views(self) -> (Arc<dyn Store>, Self) {
-        (Arc::new(AnyDatabase(Arc::clone(&self.0))), self)
-    }
-
-    pub(super) fn runner(&self) -> &super::runner::Runner {
-        self.0.runner()
+    pub(super) fn runner(&self) -> &Runner {
+        &self.0.runner
     }
 
     /// Like [`Store::submit`], for a transfer, attempt or retry.
@@ -359,26 +348,26 @@ impl TransferStore {
             .write(move |db| steps::on_event(db, id, TransferEvent::Announced, now_ms).map(drop))
     }
 
-    /// Adds the forgotten attempts that the nodes have for a transfer. `started_ms` is the
+    /// Adds the lost attempts that the nodes have for a transfer. `started_ms` is the
     /// coordinator's start, and `is_settled` says whether enough nodes have answered.
-    pub fn recall(
+    pub fn adopt_attempts(
         &self,
         id: TransferId,
-        attempts: Vec<RecalledAttempt>,
+        attempts: Vec<RelearntAttempt>,
         started_ms: u64,
         is_settled: bool,
         now_ms: u64,
     ) -> Answer<'_, ()> {
         self.runner().write(move |db| {
-            recall::add_attempts(db, id, &attempts, started_ms, is_settled, now_ms)
+            relearning::add_attempts(db, id, &attempts, started_ms, is_settled, now_ms)
         })
     }
 
-    /// Like [`Self::submit`], for a forgotten transfer that the nodes have returned.
+    /// Like [`Self::submit`], for a lost transfer that the nodes have returned.
     ///
     /// The nodes sign only the original, so it takes the place of a repetition. Without one, it
-    /// gets no attempt until it is repeated, because its cancellation may be forgotten too.
-    pub fn adopt(
+    /// gets no attempt until it is repeated, because its cancellation may be lost too.
+    pub fn adopt_transfer(
         &self,
         original: NewRequest,
         amount_text: String,
@@ -387,8 +376,10 @@ impl TransferStore {
         now_ms: u64,
     ) -> Answer<'_, Decided> {
         self.runner().write(move |db| match repetition {
-            Some(id) => recall::replace_repetition(db, id, &original, &amount_text, &judge, now_ms),
-            None => recall::insert_unrepeated(db, &original, &amount_text, &judge, now_ms),
+            Some(id) => {
+                relearning::replace_repetition(db, id, &original, &amount_text, &judge, now_ms)
+            }
+            None => relearning::insert_unrepeated(db, &original, &amount_text, &judge, now_ms),
         })
     }
 
@@ -399,8 +390,8 @@ impl TransferStore {
     }
 
     /// Returns the listed transfers that the store lacks, and those that lack a listed attempt.
-    pub fn forgotten(&self, listed: Vec<SignedIntent>) -> Answer<'_, Vec<SignedIntent>> {
-        self.runner().read(move |db| catch_up::forgotten(db, &listed))
+    pub fn missing_transfers(&self, listed: Vec<SignedIntent>) -> Answer<'_, Vec<SignedIntent>> {
+        self.runner().read(move |db| catch_up::missing_transfers(db, &listed))
     }
 
     /// Returns the entry of a node's list of transfers and attempts up to which this store has all.
