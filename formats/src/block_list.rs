@@ -1,45 +1,74 @@
-//! Reads a published address list, whose format is detected from its contents.
+//! Reads a published list of addresses to block, whose format is detected from its contents.
+//!
+//! Every word that resembles an address is either read or reported, so that none is lost silently.
 
-use std::{fs::File, io::Read as _, path::Path};
+mod ascii;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
+mod json;
+mod ofac;
+mod parsed;
+mod table;
+mod xml;
 
-use quorate_formats::address_book::table::Table;
+use std::{
+    fs::File,
+    io::{self, Read as _},
+    path::Path,
+};
+
 use quorate_io::bounded::read_open;
 
-use super::{
-    ascii, json, ofac,
-    parsed::{MAX_ENTRIES, ParsedList},
-    table, xml,
-};
-use crate::{bounded, fail::Fail};
+use self::parsed::MAX_ENTRIES;
+pub use self::parsed::{FlaggedLine, ParsedList, UnreadAddress, UnreadReason};
+use crate::table::Table;
 
 /// The number of bytes from which XML is recognised.
 const HEAD: u64 = 1_024;
 
+/// The size limit of a list that is read into memory, as all but XML are.
+const MAX_FILE: u64 = 64 << 20;
+
+/// Error for a list that is refused.
+#[derive(Debug, thiserror::Error)]
+pub enum BlockListError {
+    /// The file cannot be read, or is too large.
+    #[error(transparent)]
+    Read(#[from] io::Error),
+    /// The contents are in none of the formats, or are ambiguous. The text has the cause and a remedy.
+    #[error("{0}")]
+    Contents(String),
+}
+
 /// Reads a list. `column` selects a column or a JSON field, and `comments` is OFAC's file that
 /// continues long remarks.
+///
+/// # Errors
+/// The file as a whole is unusable. Single invalid entries are in [`ParsedList::invalid`] instead.
 #[expect(clippy::disallowed_methods, reason = "`take` limits the read")]
-pub(super) fn read(
+pub fn read(
     path: &Path,
     column: Option<&str>,
-    comments: Option<&Path>,
-) -> Result<ParsedList, Fail> {
-    let unreadable = |error| Fail::read(path, &error);
-    let comments = comments.map(|path| bounded::read(path, bounded::LIST_FILE)).transpose()?;
-    let (file, mut bytes) = (File::open(path).map_err(unreadable)?, Vec::new());
-    (&file).take(HEAD).read_to_end(&mut bytes).map_err(unreadable)?;
+    comments: Option<&[u8]>,
+) -> Result<ParsedList, BlockListError> {
+    let file = File::open(path)?;
+    let mut bytes = Vec::new();
+    (&file).take(HEAD).read_to_end(&mut bytes)?;
+
     let is_xml = ascii::convert(&bytes).is_ok_and(|head| head.trim_start().starts_with('<'));
     let list = if !is_xml {
-        bytes.extend(read_open(&file, bounded::LIST_FILE).map_err(unreadable)?);
-        parse(&bytes, column, comments.as_deref())
+        bytes.extend(read_open(&file, MAX_FILE)?);
+        parse(&bytes, column, comments)
     } else if column.is_some() || comments.is_some() {
         Err("it is XML, which needs neither --column nor --comments".to_owned())
     } else {
         xml::parse(bytes.chain(&file))
     };
-    list.map(ParsedList::finish)
-        .map_err(|message| Fail::invalid(format_args!("{}: {message}", path.display())))
+    list.map(ParsedList::finish).map_err(BlockListError::Contents)
 }
 
+/// Parses a list in any format but XML.
 fn parse(
     bytes: &[u8],
     column: Option<&str>,
@@ -67,7 +96,6 @@ mod tests {
 
     use quorate_policy::chain::Address;
 
-    use super::super::parsed::FlaggedLine;
     use super::*;
 
     /// Examples of EIP-55 and BIP 173, and Solana's System program.
@@ -112,7 +140,7 @@ mod tests {
         let unmarked = SOLANA.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [b"PK\x03\x04\0\0".to_vec(), unmarked] {
             std::fs::write(&path, &bytes).unwrap();
-            assert!(read(&path, None, None).unwrap_err().message.contains("not a text file"));
+            assert!(read(&path, None, None).unwrap_err().to_string().contains("not a text file"));
             assert!(super::parse(b"", None, Some(&bytes)).unwrap_err().contains("not a text file"));
         }
     }

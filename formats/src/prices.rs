@@ -4,39 +4,106 @@
 //! midnight in UTC. Nothing is rounded or guessed, and one problem refuses the whole file.
 
 mod columns;
-mod number;
+mod price;
+mod rows;
 #[cfg(test)]
 mod tests;
 mod time;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_formats::{
-    address_book::table::{Row, Table, TableError},
-    statement::Valuation,
-};
 use quorate_policy::{amount::Amount, time::format_utc};
 use quorate_proto::books::SignedAmount;
 
+pub use self::time::DateOrder;
 use self::{
-    columns::{PriceColumns, is_known_currency},
-    number::{Price, PriceCell},
-    time::TimeCell,
+    columns::PriceColumns,
+    price::{Price, is_same_currency},
+    rows::RowReader,
 };
 use crate::{
-    args::{
-        books::{DateOrder, PriceArgs},
-        transfer::DecimalMark,
-    },
-    payouts::{amounts::detect_mark, quoted, shortened},
+    message::{LineNote, quoted, shortened},
+    number::DecimalMark,
+    statement::Valuation,
+    table::{Row, Table, TableError},
 };
 
 const MAX_ROWS: usize = 1_000_000;
 const MAX_AGE_MS: u64 = 86_400_000;
 
+/// The notation of a file, as far as the user states it. The rest is taken from the file.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Notation {
+    /// The decimal mark of the prices.
+    pub decimal_mark: Option<DecimalMark>,
+    /// The order of day and month. Stating it also admits years without their century.
+    pub date_order: Option<DateOrder>,
+}
+
+/// Error for a file that is refused, or whose prices do not serve.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PriceError {
+    /// The file is not a table.
+    #[error(transparent)]
+    Table(TableError),
+    /// The row on this line has too many cells.
+    #[error("line {0} has too many cells")]
+    TooManyCells(usize),
+    /// No row names the columns of times and prices.
+    #[error(
+        "the file has no heading with the columns `date` and `price`; add one, such as `date,asset,price`"
+    )]
+    NoHeading,
+    /// The heading has a problem.
+    #[error("{0}")]
+    Heading(LineNote),
+    /// These lines have problems.
+    #[error("correct these lines:\n{}", shortened(.0))]
+    Lines(Vec<LineNote>),
+    /// No row has a price of the asset.
+    #[error("the file has no price of {asset}{}", describe_assets(.found))]
+    NoPrice {
+        /// The asset's name.
+        asset: String,
+        /// The quoted values in the file's column of assets.
+        found: BTreeSet<String>,
+    },
+    /// The asset's prices end at this time, before the file does.
+    #[error(
+        "the file has later rows than its last price, of {}; add the missing price",
+        format_utc(*.0)
+    )]
+    Incomplete(u64),
+    /// The prices are in another currency than they must be.
+    #[error("its prices are in {}; use a file in {needed}", quoted(.found))]
+    Currency {
+        /// The file's currency.
+        found: String,
+        /// The currency that was asked for.
+        needed: String,
+    },
+}
+
+impl From<TableError> for PriceError {
+    fn from(error: TableError) -> Self {
+        match error {
+            // The table's own message speaks of addresses.
+            TableError::TooManyColumns(line) => Self::TooManyCells(line),
+            other => Self::Table(other),
+        }
+    }
+}
+
+fn describe_assets(found: &BTreeSet<String>) -> String {
+    if found.is_empty() {
+        return String::new();
+    }
+    format!("; its column of assets has:\n{}", shortened(found))
+}
+
 /// The prices of one asset.
 #[derive(Debug)]
-pub(crate) struct PriceList {
+pub struct PriceList {
     /// By time, each with its line.
     prices: BTreeMap<u64, (Price, usize)>,
     /// As the file writes it; empty if it does not.
@@ -48,174 +115,87 @@ pub(crate) struct PriceList {
 impl PriceList {
     /// Reads the prices of the asset that has these names. Also returns notes on the columns that
     /// were read and the lines that were skipped.
-    pub(crate) fn read(
+    ///
+    /// # Errors
+    /// A part of the file is invalid or ambiguous, or it has no price of the asset.
+    pub fn read(
         bytes: &[u8],
         names: &[String],
-        args: &PriceArgs,
-    ) -> Result<(Self, Vec<String>), String> {
+        notation: Notation,
+    ) -> Result<(Self, Vec<String>), PriceError> {
         let is_heading = |row: &Row<'_>| PriceColumns::is_heading(row, names);
-        let table =
-            Table::read_with_heading(bytes, MAX_ROWS, &is_heading).map_err(|it| match it {
-                TableError::TooManyColumns(line) => format!("line {line} has too many cells"),
-                other => other.to_string(),
-            })?;
+        let table = Table::read_with_heading(bytes, MAX_ROWS, &is_heading)?;
         let columns = PriceColumns::of(&table, names)?;
-        let mut notes = vec![columns.describe()];
-        let skipped = table.rows().filter(|row| columns.is_text(row));
-        notes.extend(skipped.map(|row| format!("line {}: skipped {}", row.line, quoted(row.text))));
-
         let rows = table.rows().filter(|row| columns.is_price_row(row));
-        let cells = rows.clone().filter_map(|row| PriceCell::parse(columns.price(&row)).ok()?);
-        let cells = Vec::from_iter(cells);
-        let mark =
-            args.decimal_mark.or_else(|| detect_mark(cells.iter().filter_map(PriceCell::digits)));
-        let times = rows.clone().filter_map(|row| TimeCell::parse(&columns.time(&row)).ok());
-        let order = args.date_order.or_else(|| time::detect_order(times));
-        let is_named =
-            |row: Row<'_>| columns.asset(&row).and_then(|it| quote_currency(it, names)).is_some();
-        let has_joined_pairs = !rows.clone().any(is_named);
-        let reader = RowReader { columns: &columns, names, args, mark, order, has_joined_pairs };
+        let reader = RowReader::new(&columns, names, notation, rows.clone());
 
         let currency = columns.currency_in_heading();
         let mut list = Self { prices: BTreeMap::new(), currency, expected_ms: 0 };
-        let problems = rows.clone().filter_map(|row| {
-            Some(format!("line {}: {}", row.line, reader.read(&row, &mut list).err()?))
-        });
-        let problems = Vec::from_iter(problems);
+        let mut problems = Vec::new();
+        for row in rows.clone() {
+            if let Err(problem) = reader.read(&row, &mut list) {
+                problems.push(row.note(problem));
+            }
+        }
         if !problems.is_empty() {
-            return Err(format!("correct these lines:\n{}", shortened(problems)));
+            return Err(PriceError::Lines(problems));
         }
         if list.prices.is_empty() {
-            let assets = rows.filter_map(|row| columns.asset(&row).map(quoted));
-            let assets = Vec::from_iter(BTreeSet::from_iter(assets));
-            let name = names.first().map_or("", String::as_str);
-            let others = if assets.is_empty() { "" } else { "; its column of assets has:\n" };
-            return Err(format!("the file has no price of {name}{others}{}", shortened(assets)));
+            return Err(PriceError::NoPrice {
+                asset: names.first().cloned().unwrap_or_default(),
+                found: rows.filter_map(|row| columns.asset(&row).map(quoted)).collect(),
+            });
         }
+
+        let mut notes = vec![columns.describe()];
+        let skipped = table.rows().filter(|row| columns.is_text(row));
+        notes.extend(skipped.map(|row| row.skipped_note().to_string()));
         Ok((list, notes))
     }
 
     /// Returns the worth of an amount in base units at a time, if there is a price.
-    pub(crate) fn value(
-        &self,
-        time_ms: u64,
-        amount: SignedAmount,
-        decimals: u8,
-    ) -> Option<Valuation> {
+    #[must_use]
+    pub fn value(&self, time_ms: u64, amount: SignedAmount, decimals: u8) -> Option<Valuation> {
         let (since_ms, (price, _)) = self.prices.range(..=time_ms).next_back()?;
-        (time_ms.saturating_sub(*since_ms) < MAX_AGE_MS).then(|| Valuation {
+        if time_ms.saturating_sub(*since_ms) >= MAX_AGE_MS {
+            return None;
+        }
+        Some(Valuation {
             price: price.to_string(),
             value: price.times(amount, decimals),
             currency: self.currency.clone(),
         })
     }
 
-    /// Returns the latest price and its time, if it is above a ceiling with these decimals.
-    pub(crate) fn latest_above(&self, ceiling: Amount, decimals: u8) -> Option<(u64, String)> {
+    /// Returns the time of the latest price and that price, if it is above a ceiling with these
+    /// decimals.
+    #[must_use]
+    pub fn latest_above(&self, ceiling: Amount, decimals: u8) -> Option<(u64, String)> {
         let (time_ms, (price, _)) = self.prices.last_key_value()?;
         price.exceeds(ceiling, decimals).then(|| (*time_ms, price.to_string()))
     }
 
     /// Checks that the asset's prices do not end before the file does.
-    pub(crate) fn check_complete(&self) -> Result<(), String> {
+    ///
+    /// # Errors
+    /// [`PriceError::Incomplete`].
+    pub fn check_complete(&self) -> Result<(), PriceError> {
         match self.prices.last_key_value() {
-            Some((last_ms, _)) if *last_ms < self.expected_ms => Err(format!(
-                "the file has later rows than its last price, of {}; add the missing price",
-                format_utc(*last_ms)
-            )),
+            Some((&last_ms, _)) if last_ms < self.expected_ms => {
+                Err(PriceError::Incomplete(last_ms))
+            }
             _ => Ok(()),
         }
     }
 
     /// Checks that the file names this currency, or none.
-    pub(crate) fn check_priced_in(&self, currency: &str) -> Result<(), String> {
-        if self.currency.is_empty() || number::is_same_currency(&self.currency, currency) {
+    ///
+    /// # Errors
+    /// [`PriceError::Currency`].
+    pub fn check_priced_in(&self, currency: &str) -> Result<(), PriceError> {
+        if self.currency.is_empty() || is_same_currency(&self.currency, currency) {
             return Ok(());
         }
-        Err(format!("its prices are in {}; use a file in {currency}", quoted(&self.currency)))
+        Err(PriceError::Currency { found: self.currency.clone(), needed: currency.to_owned() })
     }
-
-    /// Checks that a currency, if one is named, is that of all other prices.
-    fn check_currency(&mut self, currency: &str) -> Result<(), String> {
-        if self.currency.is_empty() {
-            currency.clone_into(&mut self.currency);
-        }
-        if currency.is_empty() || number::is_same_currency(&self.currency, currency) {
-            return Ok(());
-        }
-        let (own, others) = (quoted(currency), quoted(&self.currency));
-        Err(format!("the price is in {own}, but others are in {others}; use one currency"))
-    }
-}
-
-struct RowReader<'a> {
-    columns: &'a PriceColumns<'a>,
-    names: &'a [String],
-    args: &'a PriceArgs,
-    mark: Option<DecimalMark>,
-    order: Option<DateOrder>,
-    /// Set only if no row names the asset more clearly: beside `CRV`, `crvUSD` is another token.
-    has_joined_pairs: bool,
-}
-
-impl RowReader<'_> {
-    /// Adds the price of a row, unless it has none or is about another asset.
-    fn read(&self, row: &Row<'_>, list: &mut PriceList) -> Result<(), String> {
-        let columns = self.columns;
-        let (text, time) = (columns.price(row), columns.time(row));
-        let quote = match columns.asset(row) {
-            Some("") if !text.is_empty() => return Err("the asset is empty".into()),
-            Some(asset) if self.has_joined_pairs => joined_currency(asset, self.names),
-            Some(asset) => quote_currency(asset, self.names),
-            None => Some(""),
-        };
-        let time_ms = TimeCell::parse(&time).and_then(|cell| {
-            cell.instant(self.order, self.args.date_order.is_some(), columns.is_utc())
-        });
-        let Some(quote) = quote else {
-            // A price lasts a day, so another asset's row calls for one in the day before it.
-            let due_ms = time_ms.unwrap_or(0).saturating_sub(MAX_AGE_MS - 1);
-            list.expected_ms = list.expected_ms.max(due_ms);
-            return Ok(());
-        };
-        columns.check_cell_count(row)?;
-
-        let time_ms = time_ms.map_err(|cause| format!("the date {} {cause}", quoted(&time)))?;
-        list.expected_ms = list.expected_ms.max(time_ms);
-
-        let about_price = |cause| format!("the price {} {cause}", quoted(text));
-        let Some(cell) = PriceCell::parse(text).map_err(about_price)? else {
-            return Ok(());
-        };
-        let price = cell.price(self.mark).map_err(about_price)?;
-        for currency in columns.currencies(row).chain([quote, &cell.currency]) {
-            list.check_currency(currency)?;
-        }
-
-        match *list.prices.entry(time_ms).or_insert((price, row.line)) {
-            (first, _) if first == price => Ok(()),
-            (_, line) => Err(format!(
-                "line {line} has another price for the same time; keep one, or add a column `asset`"
-            )),
-        }
-    }
-}
-
-/// Returns `None` if a cell names another asset. Otherwise returns the currency of a pair such as
-/// `ETH/USD`, or the empty string.
-fn quote_currency<'c>(cell: &'c str, names: &[String]) -> Option<&'c str> {
-    let is_named = |text: &str| names.iter().any(|name| name.eq_ignore_ascii_case(text.trim()));
-    if is_named(cell) {
-        return Some("");
-    }
-    let (asset, quote) = cell.rsplit_once(['/', '-'])?;
-    (is_named(asset) && number::is_currency_code(quote.trim())).then(|| quote.trim())
-}
-
-/// Returns the currency of a pair without a separator, such as `ETHUSDT`, if it is of this asset.
-fn joined_currency<'c>(cell: &'c str, names: &[String]) -> Option<&'c str> {
-    names.iter().find_map(|name| {
-        let (asset, quote) = cell.split_at_checked(name.len())?;
-        (asset.eq_ignore_ascii_case(name) && is_known_currency(quote)).then_some(quote)
-    })
 }

@@ -1,8 +1,13 @@
 //! Reads CSV files as spreadsheets and editors save them.
 
 mod rows;
+pub(crate) mod words;
 
 use self::rows::{Rows, without_padding_before_quotes};
+use crate::message::{LineNote, quoted};
+
+/// The number of rows among which a heading is sought.
+pub(crate) const HEADING_ROWS: usize = 100;
 
 /// The maximum number of cells in a row.
 const MAX_COLUMNS: usize = 256;
@@ -15,6 +20,10 @@ const SAMPLE_ROWS: usize = 200;
 
 /// Every address has more letters and digits in a row than this, and hardly any word does.
 const LONG_WORD: usize = 22;
+
+/// Completes a sentence about a value for which [`is_rounded_number`] holds.
+pub(crate) const ROUNDED: &str =
+    "is a number that a spreadsheet has rounded; format the column as text and enter it again";
 
 /// Error for a file that cannot be read as a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -67,10 +76,7 @@ impl Table {
     }
 
     /// Like [`Self::read`], but prefers a separator with which one of the first rows is a heading.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub fn read_with_heading(
+    pub(crate) fn read_with_heading(
         bytes: &[u8],
         max_rows: usize,
         is_heading: &dyn Fn(&Row<'_>) -> bool,
@@ -120,6 +126,42 @@ impl Row<'_> {
         self.cells.get(column).map_or("", String::as_str)
     }
 
+    /// Like [`Self::cell`], without the apostrophe that marks text in a spreadsheet.
+    pub(crate) fn unmarked_cell(&self, column: usize) -> &str {
+        let cell = self.cell(column);
+        cell.strip_prefix('\'').map_or(cell, str::trim_start)
+    }
+
+    /// Iterates over the cells with their columns.
+    pub(crate) fn columns(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.cells.iter().map(String::as_str).enumerate()
+    }
+
+    /// Returns whether the row is one cell with several words, as a title or a footer is.
+    pub(crate) fn is_phrase(&self) -> bool {
+        self.cells.len() == 1 && self.cell(0).contains(' ')
+    }
+
+    /// Returns whether an unquoted comma may have split one of the row's values.
+    pub(crate) fn has_more_commas_than(&self, heading: &Self) -> bool {
+        let commas = |text: &str| text.matches(',').count();
+        !self.text.contains('"') && commas(self.text) > commas(heading.text)
+    }
+
+    pub(crate) fn note(&self, message: impl Into<String>) -> LineNote {
+        LineNote { line: self.line, message: message.into() }
+    }
+
+    pub(crate) fn skipped_note(&self) -> LineNote {
+        self.note(format!("skipped {}", quoted(self.text)))
+    }
+
+    /// Describes two columns of a heading that have the same meaning.
+    pub(crate) fn same_columns_note(&self, one: usize, other: usize) -> LineNote {
+        let [one, other] = [one, other].map(|column| quoted(self.cell(column)));
+        self.note(format!("columns {one} and {other} mean the same; remove one"))
+    }
+
     /// Returns whether the row starts with an unquoted `#`.
     #[must_use]
     pub fn is_comment(&self) -> bool {
@@ -148,23 +190,9 @@ impl Row<'_> {
     }
 }
 
-/// Splits a heading at punctuation, and where camel case starts a word.
-#[must_use]
-pub fn heading_words(heading: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    for c in heading.chars() {
-        if c.is_uppercase() && spaced.ends_with(char::is_lowercase) {
-            spaced.push(' ');
-        }
-        spaced.push(c);
-    }
-    spaced.split(|c: char| !c.is_alphanumeric()).map(str::to_owned).collect()
-}
-
 /// Returns whether a cell is in scientific notation, such as `1.23457E+11`, to which spreadsheets
 /// round long numbers.
-#[must_use]
-pub fn is_rounded_number(cell: &str) -> bool {
+pub(crate) fn is_rounded_number(cell: &str) -> bool {
     let is_number = |text: &str| {
         text.starts_with(|c: char| c.is_ascii_digit())
             && text.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | ','))
@@ -173,8 +201,16 @@ pub fn is_rounded_number(cell: &str) -> bool {
     parts.is_some_and(|(mantissa, exponent)| is_number(mantissa) && is_number(exponent))
 }
 
+/// Refuses a value that a spreadsheet has rounded. `name` says what the value is.
+pub(crate) fn refuse_rounded(name: &str, cell: &str) -> Result<(), String> {
+    if is_rounded_number(cell) {
+        return Err(format!("{name} {} {ROUNDED}", quoted(cell)));
+    }
+    Ok(())
+}
+
 /// Returns the runs of letters and digits that are long enough to be an address.
-pub(super) fn long_words(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn long_words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| word.len() > LONG_WORD)
 }
 
@@ -206,15 +242,18 @@ fn sample(text: &str, separator: u8) -> impl Iterator<Item = Row<'_>> {
 fn detect_separator(text: &str) -> u8 {
     let is_address =
         |cell: &String| cell.len() > LONG_WORD && cell.chars().all(|c| c.is_ascii_alphanumeric());
-    let score = |separator: u8| {
+    let mut best = b',';
+    let mut best_score = (0, 0);
+    for separator in SEPARATORS {
         let rows = Vec::from_iter(sample(text, separator));
         let with_address = rows.iter().filter(|row| row.cells.iter().any(is_address)).count();
-        (with_address, rows.iter().filter(|row| row.text.as_bytes().contains(&separator)).count())
-    };
-    let candidates = SEPARATORS.into_iter().rev().map(|separator| (separator, score(separator)));
-    // `max_by_key` returns the last of equal candidates.
-    let best = candidates.max_by_key(|(_, score)| *score);
-    best.filter(|(_, (_, used_in))| *used_in > 0).map_or(b',', |(separator, _)| separator)
+        let used_in = rows.iter().filter(|row| row.text.as_bytes().contains(&separator)).count();
+        if (with_address, used_in) > best_score {
+            best_score = (with_address, used_in);
+            best = if used_in > 0 { separator } else { b',' };
+        }
+    }
+    best
 }
 
 /// Returns whether a row has nothing but separators and empty cells.

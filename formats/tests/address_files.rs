@@ -1,9 +1,11 @@
 //! CSV files of recipients, as people save them.
 
 use quorate_cluster_testkit::people::person_key;
-use quorate_formats::address_book::{
-    entry::{EntryFields, search_text, select_list},
-    import::{Import, ImportError, read_entries, write_entries},
+use quorate_formats::{
+    address_book::{
+        entry::{EntryFields, search_text, select_list},
+        import::{Import, ImportError, read_entries, write_entries},
+    },
     table::{Table, TableError},
 };
 use quorate_policy::document::{Document, address_list::AddressList};

@@ -18,8 +18,6 @@ pub(crate) const STATEMENT_FILE: u64 = 1 << 20;
 pub(crate) const TRANSACTION_FILE: u64 = 64 << 20;
 /// The size limit of a list of addresses.
 pub(crate) const LIST_FILE: u64 = 64 << 20;
-/// The size limit of a sanctions list in XML, which is streamed. OFAC's largest has over 100 MB.
-pub(crate) const XML_LIST_FILE: u64 = 1 << 30;
 /// The size limit of an ABI or an ERC-7730 descriptor. Build artifacts also hold bytecode.
 pub(crate) const ABI_FILE: u64 = 16 << 20;
 /// The size limit of evidence against a node.

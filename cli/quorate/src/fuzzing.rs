@@ -3,11 +3,10 @@
 mod enrollment;
 mod files;
 mod sshsig;
-mod tables;
 
 use clap::{Args, Command};
 
-pub use self::{enrollment::*, files::*, sshsig::*, tables::*};
+pub use self::{enrollment::*, files::*, sshsig::*};
 pub use crate::{receipt::fuzzing::*, verbs::fuzzing::*};
 
 /// Parses the words that follow a subcommand's name.

@@ -26,7 +26,6 @@
 //! | everyday policy changes | `verbs/policy/change/` |
 //! | showing a change before it is signed | `verbs/policy/review.rs` |
 //! | drafting rules from an ABI | `verbs/policy/change/import_abi/` |
-//! | reading block list files; payout files; price files | `verbs/policy/blocklist/`; `payouts.rs`; `prices.rs` |
 //! | verifying signing receipts, with the shared `tests/vectors/receipts` | `receipt/` |
 //! | rebuilding a key for other wallets | `verbs/backup/recover/` |
 //! | size limits of files | `bounded.rs` |
@@ -64,7 +63,6 @@ mod output;
 mod payload;
 mod payouts;
 pub mod people;
-mod prices;
 mod profile;
 mod receipt;
 mod recipient;

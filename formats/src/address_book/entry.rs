@@ -14,10 +14,10 @@ use quorate_policy::{
     pasted::{PasteError, PastedAddress, parse_bare, trim},
 };
 
-use super::table::is_rounded_number;
-
-/// The number of characters of a value that a message quotes.
-const QUOTED: usize = 100;
+use crate::{
+    message::{joined, quoted},
+    table::{ROUNDED, is_rounded_number, refuse_rounded},
+};
 
 /// An entry as it was written. An empty field was left out.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,15 +48,6 @@ fn invalid<T>(field: &'static str, message: String) -> Result<T, FieldError> {
     Err(FieldError { field, message })
 }
 
-/// Quotes a value for a message, with control characters escaped.
-pub(super) fn quoted(value: &str) -> String {
-    format!("{:?}", value.chars().take(QUOTED).collect::<String>())
-}
-
-fn joined(items: impl IntoIterator<Item: ToString>) -> String {
-    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
-}
-
 /// Returns the address list with this id, or the policy's only one if `id` is empty.
 ///
 /// # Errors
@@ -68,15 +59,16 @@ pub fn select_list<'d>(document: &'d Document, id: &str) -> Result<&'d AddressLi
     if let Some(list) = lists.values().find(is_meant) {
         return Ok(list);
     }
+
     let all = joined(lists.keys());
-    invalid(
-        "list",
-        match (lists.is_empty(), id.is_empty()) {
-            (true, _) => "the policy has no address list; add an [[address_list]] first".to_owned(),
-            (_, true) => format!("the policy has several address lists; select one of {all}"),
-            _ => format!("the policy has no address list {}; it has {all}", quoted(id)),
-        },
-    )
+    let message = if lists.is_empty() {
+        "the policy has no address list; add an [[address_list]] first".to_owned()
+    } else if id.is_empty() {
+        format!("the policy has several address lists; select one of {all}")
+    } else {
+        format!("the policy has no address list {}; it has {all}", quoted(id))
+    };
+    invalid("list", message)
 }
 
 fn invalid_address(text: &str, cause: &PasteError) -> FieldError {
@@ -134,9 +126,6 @@ pub fn check_bare(text: &str) -> Result<(), FieldError> {
     parse_bare(text.trim()).map(drop).map_err(|cause| invalid_address(text, &cause))
 }
 
-const ROUNDED: &str =
-    "is a number that a spreadsheet has rounded; format the column as text and enter it again";
-
 /// Returns the chains of a list that an address fits, narrowed to the one that `name` selects.
 fn matching_chains(
     list: &AddressList,
@@ -146,10 +135,13 @@ fn matching_chains(
     let is_named = |chain: &Chain| name.is_empty() || chain.is_named(name);
     let named: Vec<Chain> = list.chains.iter().copied().filter(is_named).collect();
     if named.is_empty() {
-        let (id, all) = (&list.id, joined(&list.chains));
-        return invalid("chain", format!("list {id} has no chain {}; it has {all}", quoted(name)));
+        let all = joined(&list.chains);
+        return invalid(
+            "chain",
+            format!("list {} has no chain {}; it has {all}", list.id, quoted(name)),
+        );
     }
-    let fitting: Vec<Chain> = named.iter().copied().filter(|it| address.is_on(*it)).collect();
+    let fitting: Vec<Chain> = named.iter().copied().filter(|chain| address.is_on(*chain)).collect();
     if fitting.is_empty() {
         return invalid("address", format!("{address} is not an address on {}", joined(named)));
     }
@@ -186,10 +178,9 @@ pub fn read_recipients(
 /// chains is left out: the same contract address may be another token here.
 fn default_assets(document: &Document, list: &AddressList, chain: Chain) -> BTreeSet<Asset> {
     let exists = |asset: &Asset| {
-        let mut named = document.assets().iter().filter(|it| it.asset == *asset).peekable();
-        token_address(*asset).is_none_or(|token| {
-            token.is_on(chain) && (named.peek().is_none() || named.any(|it| it.chain == chain))
-        })
+        let Some(token) = token_address(*asset) else { return true };
+        let mut named = document.assets().iter().filter(|entry| entry.asset == *asset).peekable();
+        token.is_on(chain) && (named.peek().is_none() || named.any(|entry| entry.chain == chain))
     };
     list.assets.iter().copied().filter(exists).collect()
 }
@@ -225,10 +216,11 @@ fn read_assets(
     chain: Chain,
     text: &str,
 ) -> Result<BTreeSet<Asset>, FieldError> {
-    let names = text.split([',', ';', '|', '，', '、']).map(str::trim).filter(|it| !it.is_empty());
+    let names =
+        text.split([',', ';', '|', '，', '、']).map(str::trim).filter(|name| !name.is_empty());
     let units = Units::of_chain(document, chain);
     let named: BTreeSet<Asset> =
-        names.map(|it| read_asset(&units, it)).collect::<Result<_, _>>()?;
+        names.map(|name| read_asset(&units, name)).collect::<Result<_, _>>()?;
     let assets = if named.is_empty() { default_assets(document, list, chain) } else { named };
     if assets.is_empty() {
         return invalid("assets", format!("list {} has no asset on {chain}", list.id));
@@ -248,27 +240,24 @@ impl EntryFields<'_> {
     ) -> Result<AddressListEntry, FieldError> {
         let recipients = read_recipients(list, self.address, self.chain, self.tag)?;
         let [recipient] = recipients.as_slice() else {
-            let chains = joined(recipients.iter().map(|it| it.chain));
+            let chains = joined(recipients.iter().map(|recipient| recipient.chain));
             return invalid(
                 "chain",
                 format!("the address fits several chains; select one of {chains}"),
             );
         };
-        let (chain, address) = (recipient.chain, recipient.address);
-        let assets = read_assets(document, list, chain, self.assets)?;
+        let assets = read_assets(document, list, recipient.chain, self.assets)?;
 
-        let (tag, label) = (self.tag.trim(), self.label.trim());
-        for (field, value) in [("tag", tag), ("label", label)] {
-            if is_rounded_number(value) {
-                return invalid(field, format!("{field} {} {ROUNDED}", quoted(value)));
-            }
+        let label = self.label.trim();
+        for (field, value) in [("tag", self.tag.trim()), ("label", label)] {
+            refuse_rounded(field, value).or_else(|message| invalid(field, message))?;
             if value.contains(char::REPLACEMENT_CHARACTER) {
                 let cause = "is in an unknown encoding; save the file as CSV UTF-8";
                 return invalid(field, format!("{field} {} {cause}", quoted(value)));
             }
         }
         if label.is_empty() {
-            return invalid("label", format!("{address} has no label"));
+            return invalid("label", format!("{} has no label", recipient.address));
         }
 
         // Spreadsheets and web pages put in line breaks and no-break spaces that nobody sees.

@@ -3,7 +3,8 @@
 use std::io::{self, BufRead, Read};
 
 use encoding_rs_io::DecodeReaderBytes;
-use quorate_formats::address_book::table::TableError;
+
+use crate::table::TableError;
 
 /// Stands for every other byte. It separates words, and is valid in XML names.
 const PLACEHOLDER: u8 = b'_';

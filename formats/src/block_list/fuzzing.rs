@@ -1,31 +1,8 @@
-//! Block list files, for [`crate::fuzzing`].
-#![doc(hidden)]
-
-use std::{collections::BTreeSet, path::Path};
+//! The words of a block list file, for the fuzz targets. They may change in any release.
 
 use quorate_policy::chain::Address;
 
-use super::{ascii, file, parsed};
-use crate::fail::Fail;
-
-/// The addresses of a file, and the texts that were reported instead.
-#[derive(Debug)]
-pub struct BlockList {
-    pub addresses: BTreeSet<Address>,
-    pub invalid: Vec<String>,
-    pub unread: Vec<String>,
-}
-
-impl BlockList {
-    pub fn read(path: &Path, column: Option<&str>) -> Result<Self, Fail> {
-        let list = file::read(path, column, None)?;
-        Ok(Self {
-            addresses: list.addresses,
-            invalid: list.invalid.into_iter().map(|it| it.text).collect(),
-            unread: list.unread.into_iter().map(|it| it.place.text).collect(),
-        })
-    }
-}
+use super::{ascii, parsed};
 
 /// Converts a file to the text that the readers of block lists see.
 #[must_use]
@@ -35,5 +12,5 @@ pub fn to_ascii(bytes: &[u8]) -> String {
 
 /// Returns each word of a text that is an address, with that address.
 pub fn address_words(text: &str) -> impl Iterator<Item = (&str, Address)> {
-    parsed::long_words(text).filter_map(|word| Some((word, parsed::read_address(word)?.0)))
+    parsed::long_words(text).filter_map(|word| Some((word, parsed::read_address(word)?.address)))
 }

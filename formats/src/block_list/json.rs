@@ -8,7 +8,7 @@ use super::{
     ofac,
     parsed::{FlaggedLine, ParsedList, UnreadReason, read_address},
 };
-use crate::output::printable;
+use crate::message::{joined, printable};
 
 /// The field name of the keys of objects.
 const KEYS: &str = "keys";
@@ -40,7 +40,10 @@ pub(super) fn is_json(text: &str) -> bool {
 pub(super) fn parse(text: &str, fields: Option<&str>) -> Result<ParsedList, String> {
     // Several values in a row are JSON Lines.
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    values.try_for_each(|value| value.map(drop)).map_err(|it| format!("invalid JSON: {it}"))?;
+    values
+        .try_for_each(|value| value.map(drop))
+        .map_err(|error| format!("invalid JSON: {error}"))?;
+
     let selected = select_fields(text, fields)?;
     let mut list = ParsedList::default();
     visit_strings(text, |JsonString { line, field, is_key, text }| {
@@ -52,11 +55,12 @@ pub(super) fn parse(text: &str, fields: Option<&str>) -> Result<ParsedList, Stri
             }
         } else if !list.add(line, text.trim()) {
             // Objects that are keyed by address have other keys too.
-            if !is_key {
+            if is_key {
+                list.report_all(line, text, UnreadReason::Unrecognised);
+            } else {
                 list.invalid.push(FlaggedLine::new(line, text));
+                list.report_all(line, text, UnreadReason::Invalid);
             }
-            let reason = if is_key { UnreadReason::Unrecognised } else { UnreadReason::Invalid };
-            list.report_all(line, text, reason);
         }
         list.check_size()
     })?;
@@ -66,13 +70,14 @@ pub(super) fn parse(text: &str, fields: Option<&str>) -> Result<ParsedList, Stri
 /// Returns the names of the fields to read, in lower case.
 fn select_fields(text: &str, fields: Option<&str>) -> Result<BTreeSet<String>, String> {
     let mut found = BTreeSet::new();
-    visit_strings(text, |it| {
-        if read_address(it.text.trim()).is_some() {
-            found.insert(it.field.to_ascii_lowercase());
+    visit_strings(text, |string| {
+        if read_address(string.text.trim()).is_some() {
+            found.insert(string.field.to_ascii_lowercase());
         }
         Ok(())
     })?;
-    let named = || Vec::from_iter(found.iter().take(MAX_NAMED).map(|it| printable(it))).join(", ");
+
+    let named = || joined(found.iter().take(MAX_NAMED).map(|field| printable(field)));
     let Some(fields) = fields else {
         if found.len() > 1 {
             return Err(format!(
@@ -82,7 +87,8 @@ fn select_fields(text: &str, fields: Option<&str>) -> Result<BTreeSet<String>, S
         }
         return Ok(found);
     };
-    let wanted = BTreeSet::from_iter(fields.split(',').map(|it| it.trim().to_ascii_lowercase()));
+    let wanted =
+        BTreeSet::from_iter(fields.split(',').map(|field| field.trim().to_ascii_lowercase()));
     if wanted.is_disjoint(&found) && !found.is_empty() {
         return Err(format!("no field {fields:?} has addresses; these do: {}", named()));
     }
@@ -97,7 +103,8 @@ fn visit_strings(
 ) -> Result<(), String> {
     // For each open array or object, the field of its values.
     let mut fields: Vec<&str> = Vec::new();
-    let (mut rest, mut line) = (text, 1_usize);
+    let mut rest = text;
+    let mut line = 1_usize;
     while let Some(start) = rest.find(['"', '[', ']', '{', '}', '\n']) {
         let token = rest.get(start..).unwrap_or_default();
         let field = fields.last().copied().unwrap_or(ITEMS);

@@ -34,13 +34,15 @@ pub(super) fn has_marker(text: &str) -> bool {
 pub(super) fn currency_of(label: &str) -> Option<&str> {
     let (before, after) = split_at_marker(label)?;
     let mut after = words(after);
-    let code = after.next().filter(|code| code.len() <= MAX_CODE);
-    code.filter(|_| before.trim().is_empty() && after.next().is_none())
+    match (after.next(), after.next()) {
+        (Some(code), None) if code.len() <= MAX_CODE && before.trim().is_empty() => Some(code),
+        _ => None,
+    }
 }
 
 /// Reads a value that the publisher lists as an address of this currency.
 pub(super) fn read_value(list: &mut ParsedList, line: usize, currency: &str, value: &str) {
-    let is_supported = SUPPORTED_CURRENCIES.iter().any(|it| it.eq_ignore_ascii_case(currency));
+    let is_supported = SUPPORTED_CURRENCIES.iter().any(|code| code.eq_ignore_ascii_case(currency));
     // A code does not determine the chain: `BNB` has Ethereum addresses and others.
     let reason = |text: &str| {
         if is_supported || text.starts_with("0x") || text.starts_with("bc1") {
@@ -83,9 +85,11 @@ pub(super) fn read_remarks(list: &mut ParsedList, line: usize, remarks: &str) {
         if let Some(labelled) = labelled {
             let is_gap = |c: char| !c.is_ascii_alphanumeric();
             let labelled = labelled.trim_matches(is_gap);
-            match labelled.split_once(is_gap).filter(|(code, _)| code.len() <= MAX_CODE) {
-                Some((currency, value)) => read_value(list, line, currency, value),
-                None => read_without_currency(list, line, item, labelled),
+            match labelled.split_once(is_gap) {
+                Some((code, value)) if code.len() <= MAX_CODE => {
+                    read_value(list, line, code, value)
+                }
+                _ => read_without_currency(list, line, item, labelled),
             }
         }
     }
@@ -107,18 +111,24 @@ impl<'t> Entry<'t> {
         let line = line.trim_start_matches([' ', '"']);
         let (id, rest) = line.split_at_checked(line.find(|c: char| !c.is_ascii_digit())?)?;
         let rest = rest.trim_start_matches([' ', '"']);
-        let separator = rest.chars().next().filter(|c| !id.is_empty() && ",;\t|".contains(*c))?;
+        let separator = rest.chars().next()?;
+        if id.is_empty() || !",;\t|".contains(separator) {
+            return None;
+        }
+
         let rest = rest.trim_end_matches([' ', separator]);
-        let (mut is_quoted, mut last) = (false, 0);
+        let mut is_quoted = false;
+        let mut last_separator = 0;
         for (index, c) in rest.char_indices() {
             is_quoted ^= c == '"';
             if c == separator && !is_quoted {
-                last = index;
+                last_separator = index;
             }
         }
-        let (middle, remarks) = rest.split_at_checked(last)?;
+
+        let (middle, remarks) = rest.split_at_checked(last_separator)?;
         let remarks = remarks.strip_prefix(separator)?;
-        let quoted = remarks.trim_start().strip_prefix('"').and_then(|it| it.strip_suffix('"'));
+        let quoted = remarks.trim_start().strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
         Some(Self { id, middle, remarks: quoted.unwrap_or(remarks) })
     }
 
@@ -139,8 +149,10 @@ impl<'t> Entry<'t> {
     fn read_continuation(self, list: &mut ParsedList, line: usize) {
         let (first, rest) = self.remarks.split_once(';').unwrap_or((self.remarks, ""));
         let fragment = first.trim_end_matches('.');
-        let is_word = !fragment.is_empty() && fragment.bytes().all(|it| it.is_ascii_alphanumeric());
-        if !is_word || !has_marker(rest) && !resembles_address(fragment) {
+        let is_word =
+            !fragment.is_empty() && fragment.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        let is_end_of_address = is_word && (has_marker(rest) || resembles_address(fragment));
+        if !is_end_of_address {
             return read_remarks(list, line, self.remarks);
         }
         if !list.add(line, fragment) {
@@ -179,7 +191,9 @@ pub(super) fn parse(text: &str, comments: Option<&str>) -> Result<ParsedList, St
                 }
             }
             None if row.trim_start().starts_with('#') => {
-                list.ignored.extend(long_words(row).next().map(|_| FlaggedLine::new(line, row)));
+                if long_words(row).next().is_some() {
+                    list.ignored.push(FlaggedLine::new(line, row));
+                }
                 list.report_all(line, row, UnreadReason::Unrecognised);
             }
             None => read_remarks(&mut list, line, row),

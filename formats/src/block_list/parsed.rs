@@ -15,11 +15,11 @@ const MIN_ADDRESS: usize = 23;
 
 /// A line that needs attention.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct FlaggedLine {
+pub struct FlaggedLine {
     /// The line number, from 1.
-    pub(super) line: usize,
+    pub line: usize,
     /// The start of the line, or the value in it.
-    pub(super) text: String,
+    pub text: String,
 }
 
 impl FlaggedLine {
@@ -30,7 +30,7 @@ impl FlaggedLine {
 
 /// The reason why an address was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum UnreadReason {
+pub enum UnreadReason {
     /// The publisher assigns it to a chain that no wallet can be on.
     UnsupportedChain,
     /// It stands where an address belongs, but does not parse.
@@ -45,11 +45,14 @@ pub(super) enum UnreadReason {
 
 impl UnreadReason {
     /// Returns whether a payable address may be missing from the list because of it.
-    pub(super) const fn stops_import(self) -> bool {
+    #[must_use]
+    pub const fn stops_import(self) -> bool {
         matches!(self, Self::Invalid | Self::Truncated)
     }
 
-    pub(super) const fn code(self) -> &'static str {
+    /// Returns its stable name.
+    #[must_use]
+    pub const fn code(self) -> &'static str {
         match self {
             Self::UnsupportedChain => "unsupported_chain",
             Self::Invalid => "invalid",
@@ -59,7 +62,9 @@ impl UnreadReason {
         }
     }
 
-    pub(super) const fn description(self) -> &'static str {
+    /// Returns a phrase about the address, for a report.
+    #[must_use]
+    pub const fn description(self) -> &'static str {
         match self {
             Self::UnsupportedChain => "its chain is not supported",
             Self::Invalid => "wrong checksum or length, or an unsupported chain",
@@ -72,39 +77,49 @@ impl UnreadReason {
 
 /// An address, or what may be one, that is not imported.
 #[derive(Debug)]
-pub(super) struct UnreadAddress {
-    pub(super) place: FlaggedLine,
+pub struct UnreadAddress {
+    /// Its line and its text.
+    pub place: FlaggedLine,
     /// The publisher's currency code, such as `XMR`.
-    pub(super) currency: Option<String>,
-    pub(super) reason: UnreadReason,
+    pub currency: Option<String>,
+    /// The reason why it was not read.
+    pub reason: UnreadReason,
 }
 
 /// The contents of a file.
 #[derive(Debug, Default)]
-pub(super) struct ParsedList {
-    pub(super) addresses: BTreeSet<Address>,
+pub struct ParsedList {
+    /// The addresses to block.
+    pub addresses: BTreeSet<Address>,
     /// The row that names the columns.
-    pub(super) heading: Option<FlaggedLine>,
+    pub heading: Option<FlaggedLine>,
     /// Title rows above the heading, and comments that may contain an address.
-    pub(super) ignored: Vec<FlaggedLine>,
+    pub ignored: Vec<FlaggedLine>,
     /// Rows and values that should hold an address and do not. They stop the import.
-    pub(super) invalid: Vec<FlaggedLine>,
+    pub invalid: Vec<FlaggedLine>,
     /// Ethereum addresses with an invalid checksum. They are included in `addresses`, because
     /// blocking too much is the lesser harm.
-    pub(super) doubtful: Vec<FlaggedLine>,
+    pub doubtful: Vec<FlaggedLine>,
     /// Every word that resembles an address and is not in `addresses`.
-    pub(super) unread: Vec<UnreadAddress>,
+    pub unread: Vec<UnreadAddress>,
 }
 
 impl ParsedList {
     /// Adds an address. Returns `false` if the text is none.
     pub(super) fn add(&mut self, line: usize, text: &str) -> bool {
-        let Some((address, is_doubtful)) = read_address(text) else {
+        let Some(listed) = read_address(text) else {
             return false;
         };
-        self.addresses.insert(address);
-        self.doubtful.extend(is_doubtful.then(|| FlaggedLine::new(line, text)));
+        self.insert(listed, line, text);
         true
+    }
+
+    /// Adds an address. `text` is quoted if its checksum is wrong.
+    pub(super) fn insert(&mut self, listed: ListedAddress, line: usize, text: &str) {
+        self.addresses.insert(listed.address);
+        if listed.is_doubtful {
+            self.doubtful.push(FlaggedLine::new(line, text));
+        }
     }
 
     /// Records an address that is not imported.
@@ -127,7 +142,9 @@ impl ParsedList {
         currency: Option<&str>,
         reason: UnreadReason,
     ) {
-        self.invalid.extend(reason.stops_import().then(|| FlaggedLine::new(line, text)));
+        if reason.stops_import() {
+            self.invalid.push(FlaggedLine::new(line, text));
+        }
         self.report(line, text, currency, reason);
     }
 
@@ -155,18 +172,29 @@ impl ParsedList {
 
     /// Drops the reports of addresses that were read in another place.
     pub(super) fn finish(mut self) -> Self {
-        self.unread.retain(|it| {
-            read_address(&it.place.text).is_none_or(|(it, _)| !self.addresses.contains(&it))
+        self.unread.retain(|unread| {
+            read_address(&unread.place.text)
+                .is_none_or(|listed| !self.addresses.contains(&listed.address))
         });
         self
     }
 }
 
-/// Parses an address in any letter case, and returns whether its checksum is wrong.
-pub(super) fn read_address(text: &str) -> Option<(Address, bool)> {
+/// An address as a list has it.
+#[derive(Clone, Copy)]
+pub(super) struct ListedAddress {
+    pub(super) address: Address,
+    /// Whether its checksum is wrong.
+    is_doubtful: bool,
+}
+
+/// Parses an address in any letter case.
+pub(super) fn read_address(text: &str) -> Option<ListedAddress> {
     match Address::read(text) {
-        Ok(address) | Err(SpellingError::Case(address)) => Some((address, false)),
-        Err(SpellingError::Checksum(address)) => Some((address, true)),
+        Ok(address) | Err(SpellingError::Case(address)) => {
+            Some(ListedAddress { address, is_doubtful: false })
+        }
+        Err(SpellingError::Checksum(address)) => Some(ListedAddress { address, is_doubtful: true }),
         Err(_) => None,
     }
 }
@@ -186,6 +214,9 @@ pub(super) fn resembles_address(word: &str) -> bool {
     let count = |class: fn(&u8) -> bool| word.bytes().filter(class).count();
     let digits = word.strip_prefix("0x").unwrap_or(word);
     let is_hash = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let (upper, lower) = (count(u8::is_ascii_uppercase), count(u8::is_ascii_lowercase));
-    !is_hash && (count(u8::is_ascii_digit) > 0 && upper.max(lower) > 0 || upper.min(lower) > 5)
+    let upper = count(u8::is_ascii_uppercase);
+    let lower = count(u8::is_ascii_lowercase);
+    let has_letters_and_digits = upper.max(lower) > 0 && count(u8::is_ascii_digit) > 0;
+    let has_mixed_case = upper.min(lower) > 5;
+    !is_hash && (has_letters_and_digits || has_mixed_case)
 }

@@ -1,10 +1,12 @@
 //! Parses a list with one address per line, or CSV with an address column.
 
-use std::collections::BTreeSet;
-
-use quorate_formats::address_book::table::{Row, Table};
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::parsed::{FlaggedLine, ParsedList, UnreadReason, read_address};
+use crate::{
+    message::joined,
+    table::{Row, Table},
+};
 
 fn flagged(row: &Row<'_>) -> FlaggedLine {
     FlaggedLine::new(row.line, row.text)
@@ -25,46 +27,47 @@ pub(super) fn parse(table: &Table, column: Option<&str>) -> Result<ParsedList, S
         Some(column) => named(column, top.clone())?,
         None => only_column(rows)?,
     };
-    // A cell with digits may be a mistyped address, so it is no heading. Of the other rows, the
-    // heading is the first of the widest: titles are narrower, and data rows come later.
-    let is_word = |cell: &str| !cell.is_empty() && !cell.contains(|c: char| c.is_ascii_digit());
-    let candidates = top.filter(|row| is_word(row.cell(index)));
-    let heading = candidates.min_by_key(|row| std::cmp::Reverse(row.cells.len()));
-    let heading = heading.as_ref().map(flagged);
-    let heading_line = heading.as_ref().map_or(0, |it| it.line);
+    // Of the rows with a word in that column, the heading is the first of the widest: titles are
+    // narrower, and data rows come later.
+    let heading =
+        top.filter(|row| is_word(row.cell(index))).min_by_key(|row| Reverse(row.cells.len()));
+    let heading_line = heading.as_ref().map(|row| row.line);
 
-    let mut found = ParsedList { heading, ..ParsedList::default() };
-    let mut is_top = true;
-    for row in table.rows().filter(|row| row.line != heading_line) {
+    let mut list = ParsedList { heading: heading.as_ref().map(flagged), ..ParsedList::default() };
+    let mut is_above_addresses = true;
+    for row in table.rows().filter(|row| Some(row.line) != heading_line) {
         if row.is_comment() {
-            found.ignored.extend(row.may_have_address().then(|| flagged(&row)));
-            found.report_all(row.line, row.text, UnreadReason::Unrecognised);
+            if row.may_have_address() {
+                list.ignored.push(flagged(&row));
+            }
+            list.report_all(row.line, row.text, UnreadReason::Unrecognised);
             continue;
         }
-        is_top &= !row.may_have_address();
-        // Without a heading below it, one word with digits is no title but a mistyped address.
-        let is_text = row.cells.len() == 1 && (row.cell(0).contains(' ') || is_word(row.cell(0)));
-        let is_title = row.line < heading_line || is_text;
-        let (cell, mut reason) = (value(row.cell(index)), UnreadReason::Unrecognised);
-        match read_address(cell) {
-            Some((address, is_doubtful)) => {
-                found.addresses.insert(address);
-                found.doubtful.extend(is_doubtful.then(|| flagged(&row)));
-            }
-            None if is_top && is_title => found.ignored.push(flagged(&row)),
-            None => {
-                found.invalid.push(flagged(&row));
-                reason = UnreadReason::Invalid;
-            }
+
+        is_above_addresses &= !row.may_have_address();
+        let is_text = row.is_phrase() || (row.cells.len() == 1 && is_word(row.cell(0)));
+        let is_title =
+            is_above_addresses && (is_text || heading_line.is_some_and(|line| row.line < line));
+        let cell = value(row.cell(index));
+        let other_cells = row.text.replacen(cell, "", 1);
+        if let Some(listed) = read_address(cell) {
+            list.insert(listed, row.line, row.text);
+            list.report_all(row.line, &other_cells, UnreadReason::Unrecognised);
+        } else if is_title {
+            list.ignored.push(flagged(&row));
+            list.report_all(row.line, &other_cells, UnreadReason::Unrecognised);
+        } else {
+            list.invalid.push(flagged(&row));
+            list.report_all(row.line, row.text, UnreadReason::Invalid);
         }
-        let rest = match reason {
-            UnreadReason::Invalid => row.text.to_owned(),
-            _ => row.text.replacen(cell, "", 1),
-        };
-        found.report_all(row.line, &rest, reason);
-        found.check_size()?;
+        list.check_size()?;
     }
-    Ok(found)
+    Ok(list)
+}
+
+/// Returns whether a cell can be a heading or a title. One with digits may be a mistyped address.
+fn is_word(cell: &str) -> bool {
+    !cell.is_empty() && !cell.contains(|c: char| c.is_ascii_digit())
 }
 
 /// Returns a cell without its comment and quotes.
@@ -76,7 +79,8 @@ fn value(cell: &str) -> &str {
 /// Finds a column by its heading in the rows above the first address, or by its number.
 fn named<'t>(column: &str, top: impl Iterator<Item = Row<'t>>) -> Result<usize, String> {
     let by_number = || column.parse::<usize>().ok()?.checked_sub(1);
-    let position = |row: Row<'_>| row.cells.iter().position(|it| it.eq_ignore_ascii_case(column));
+    let position =
+        |row: Row<'_>| row.cells.iter().position(|cell| cell.eq_ignore_ascii_case(column));
     let by_name = top.filter_map(position).last();
     by_name.or_else(by_number).ok_or_else(|| format!("no heading {column:?} above the addresses"))
 }
@@ -86,17 +90,17 @@ fn named<'t>(column: &str, top: impl Iterator<Item = Row<'t>>) -> Result<usize, 
 fn only_column<'t>(rows: impl Iterator<Item = Row<'t>>) -> Result<usize, String> {
     let mut columns = BTreeSet::new();
     for row in rows {
-        for (index, cell) in row.cells.iter().enumerate() {
+        for (index, cell) in row.columns() {
             if !columns.contains(&index) && read_address(value(cell)).is_some() {
                 columns.insert(index);
             }
         }
     }
     if columns.len() > 1 {
-        let numbers = columns.iter().map(|it| it.saturating_add(1).to_string());
+        let numbers = columns.iter().map(|index| index.saturating_add(1));
         return Err(format!(
             "columns {} have addresses; select one with --column",
-            Vec::from_iter(numbers).join(", ")
+            joined(numbers)
         ));
     }
     Ok(columns.first().copied().unwrap_or_default())

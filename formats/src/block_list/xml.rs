@@ -22,8 +22,10 @@ use super::{
     ofac,
     parsed::{ParsedList, UnreadReason},
 };
-use crate::{bounded, output::printable};
+use crate::message::printable;
 
+/// The size limit of a document. OFAC's largest has over 100 MB.
+const MAX_FILE: u64 = 1 << 30;
 const ROOTS: [&str; 3] = ["sdnList", "Sanctions", "sanctionsData"];
 const ADDRESS_ELEMENTS: [&str; 3] = ["idNumber", "VersionDetail", "value"];
 /// The maximum nesting of elements.
@@ -52,18 +54,19 @@ struct Scanner {
     currencies: BTreeMap<String, String>,
 }
 
-/// Reads a document of at most [`bounded::XML_LIST_FILE`] bytes. Memory does not grow with its size,
+/// Reads a document of at most [`MAX_FILE`] bytes. Memory does not grow with its size,
 /// only with the number of addresses.
 pub(super) fn parse(source: impl Read) -> Result<ParsedList, String> {
     let mut reader = Reader::from_reader(AsciiReader::new(source));
     reader.config_mut().expand_empty_elements = true;
-    let (mut scanner, mut buffer) = (Scanner::default(), Vec::new());
+    let mut scanner = Scanner::default();
+    let mut buffer = Vec::new();
     loop {
         buffer.clear();
         reader.get_mut().budget = MAX_ITEM;
         let event = reader.read_event_into(&mut buffer);
-        if reader.get_ref().length > bounded::XML_LIST_FILE {
-            return Err(format!("larger than {} bytes", bounded::XML_LIST_FILE));
+        if reader.get_ref().length > MAX_FILE {
+            return Err(format!("larger than {MAX_FILE} bytes"));
         }
         let line = reader.get_ref().line;
         let result = match event {
@@ -117,33 +120,36 @@ impl Scanner {
         for attribute in tag.attributes().with_checks(false).flatten() {
             self.list.report_all(line, &attribute.value, UnreadReason::Unrecognised);
         }
-        let attribute = |element: &str, key: &str| {
-            let found = (name == element).then(|| tag.try_get_attribute(key).ok())??;
-            found.map(|it| it.value.into_owned())
-        };
-        let referred = attribute("Feature", "FeatureTypeID");
-        let currency = referred.and_then(|id| self.currencies.get(&id).cloned());
-        self.open.push(OpenElement { currency, type_id: attribute("FeatureType", "ID") });
+
+        let attribute = |key: &str| Some(tag.try_get_attribute(key).ok()??.value.into_owned());
+        let mut element = OpenElement { currency: None, type_id: None };
+        if name == "FeatureType" {
+            element.type_id = attribute("ID");
+        } else if name == "Feature"
+            && let Some(id) = attribute("FeatureTypeID")
+        {
+            element.currency = self.currencies.get(&id).cloned();
+        }
+        self.open.push(element);
         Ok(())
     }
 
     fn end(&mut self, line: usize, name: &str) {
         let type_id = self.open.pop().and_then(|element| element.type_id);
-        let enclosing = || self.open.iter().rev().find_map(|it| it.currency.as_deref());
-        let currency = ADDRESS_ELEMENTS.contains(&name).then(enclosing).flatten();
-        match (ofac::currency_of(&self.text), currency) {
-            (Some(code), _) => {
-                let code = code.to_owned();
-                match (type_id, self.open.last_mut()) {
-                    (Some(id), _) => drop(self.currencies.insert(id, code)),
-                    (None, Some(parent)) if matches!(name, "idType" | "type") => {
-                        parent.currency = Some(code);
-                    }
-                    (None, _) => {}
-                }
+        if let Some(code) = ofac::currency_of(&self.text) {
+            if let Some(id) = type_id {
+                self.currencies.insert(id, code.to_owned());
+            } else if matches!(name, "idType" | "type")
+                && let Some(parent) = self.open.last_mut()
+            {
+                parent.currency = Some(code.to_owned());
             }
-            (None, Some(currency)) => ofac::read_value(&mut self.list, line, currency, &self.text),
-            (None, None) => ofac::read_remarks(&mut self.list, line, &self.text),
+        } else if ADDRESS_ELEMENTS.contains(&name)
+            && let Some(currency) = self.open.iter().rev().find_map(|open| open.currency.as_deref())
+        {
+            ofac::read_value(&mut self.list, line, currency, &self.text);
+        } else {
+            ofac::read_remarks(&mut self.list, line, &self.text);
         }
         self.text.clear();
     }

@@ -1,6 +1,5 @@
 //! The asset of a row, and the unit of its amount. Every cell that names one must name the same.
 
-use quorate_formats::address_book::{entry::read_recipient, table::Row};
 use quorate_policy::{
     chain::{Address, Asset, Chain, SpellingError, token_at},
     document::{
@@ -15,9 +14,13 @@ use quorate_policy::{
 };
 
 use super::{
-    columns::{Column, Columns, is_among},
-    quoted,
+    columns::{Column, Columns},
     unread::ignore_flag,
+};
+use crate::{
+    address_book::entry::read_recipient,
+    message::quoted,
+    table::{Row, words::is_among},
 };
 
 /// The policy's spelling of a chain's coin, which is also its `token_type` in Safe's CSV Airdrop.
@@ -60,7 +63,8 @@ pub(super) fn unit_of_row(
             return Err(format!("the row names both {} and {}", describe(first), describe(name)));
         }
         if is_unit {
-            (unit, is_settled) = (other, true);
+            unit = other;
+            is_settled = true;
         }
     }
 
@@ -130,16 +134,17 @@ pub(super) fn refuse_nft(columns: &Columns<'_>, row: &Row<'_>) -> Result<(), Str
         return Err("the row is for an NFT, which a transfer cannot send; remove it".to_owned());
     }
 
-    let mut cells = columns.unread().map(|(index, heading)| (heading, row.cell(index)));
-    let id = cells.find(|(heading, id)| !id.is_empty() && is_among(heading, "id tokenid"));
-    match id {
-        Some((heading, id)) if columns.has(Column::TokenAddress) => Err(format!(
-            "id {} names an NFT, which a transfer cannot send; remove the row, or pass {} if the column means something else",
-            quoted(id),
-            ignore_flag(heading)
-        )),
-        _ => Ok(()),
+    for (index, heading) in columns.unread() {
+        let id = row.cell(index);
+        if columns.has(Column::TokenAddress) && !id.is_empty() && is_among(heading, "id tokenid") {
+            return Err(format!(
+                "id {} names an NFT, which a transfer cannot send; remove the row, or pass {} if the column means something else",
+                quoted(id),
+                ignore_flag(heading)
+            ));
+        }
     }
+    Ok(())
 }
 
 /// Refuses a row of `receiver,address,amount` whose address is a token's. Its payee is then the

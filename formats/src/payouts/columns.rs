@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_formats::address_book::{
-    entry::read_address,
-    table::{Row, Table},
+use super::{PayoutError, terms::Vocabulary};
+use crate::{
+    address_book::entry::read_address,
+    message::{LineNote, quoted},
+    number::AmountCell,
+    table::{
+        HEADING_ROWS, Row, Table,
+        words::{is_among, letters, name_and_unit},
+    },
 };
-
-use super::{amounts::AmountCell, quoted, terms::Vocabulary};
-
-/// The number of rows among which the heading is sought.
-const HEADING_ROWS: usize = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Column {
@@ -55,26 +56,46 @@ const RECIPIENT_OR_NAME: &str = "recipient to destination receiver payee benefic
 const TOTALS: &str =
     "total totals subtotal grandtotal totalamount totaldue sum summe gesamt gesamtsumme 合计 总计";
 
-/// Returns the start of a cell in lower case, without spaces or punctuation.
-pub(super) fn letters(cell: &str) -> String {
-    let letters: String = cell.chars().take(64).filter(|c| c.is_alphanumeric()).collect();
-    letters.to_lowercase()
+fn column_of(heading: &str) -> Option<Column> {
+    let (name, _unit) = name_and_unit(heading);
+    match HEADINGS.iter().find(|(_, names)| is_among(heading, names)) {
+        Some((column, _)) => Some(*column),
+        None if is_among(name, AMOUNTS) => Some(Column::Amount),
+        None => None,
+    }
 }
 
-pub(super) fn is_among(cell: &str, names: &str) -> bool {
-    let letters = letters(cell);
-    names.split(' ').any(|name| name == letters)
+/// Returns the columns that a row would name if it were the heading, with their positions.
+fn named_columns(row: &Row<'_>, vocabulary: &Vocabulary) -> Vec<(usize, Column)> {
+    let mut named =
+        Vec::from_iter(row.columns().filter_map(|(index, cell)| Some((index, column_of(cell)?))));
+
+    // As in `Amount USDC`. Beside a plain `Amount`, such a column is not read.
+    if !includes(&named, Column::Amount) {
+        for (index, cell) in row.columns() {
+            if unit_in(cell).is_some_and(|unit| vocabulary.topic(unit).is_some()) {
+                named.push((index, Column::Amount));
+            }
+        }
+    }
+
+    let meaning =
+        if includes(&named, Column::Recipient) { Column::Name } else { Column::Recipient };
+    for (index, cell) in row.columns() {
+        if is_among(cell, RECIPIENT_OR_NAME) {
+            named.push((index, meaning));
+        }
+    }
+
+    // The asset column decides, and exports put placeholders for the coin's address beside it.
+    if includes(&named, Column::Asset) {
+        named.retain(|(_, column)| *column != Column::TokenAddress);
+    }
+    named
 }
 
-/// Splits a heading such as `Amount (USDC)` into its name and unit.
-fn name_and_unit(cell: &str) -> (&str, &str) {
-    let split = cell.strip_suffix([')', ']']).and_then(|rest| rest.split_once(['(', '[']));
-    split.map_or((cell, ""), |(name, unit)| (name, unit.trim()))
-}
-
-fn column_of(cell: &str) -> Option<Column> {
-    let named = |name| HEADINGS.iter().find(|(_, names)| is_among(name, names)).map(|it| it.0);
-    named(cell).or_else(|| named(name_and_unit(cell).0).filter(|it| *it == Column::Amount))
+fn includes(named: &[(usize, Column)], wanted: Column) -> bool {
+    named.iter().any(|(_, column)| *column == wanted)
 }
 
 /// Returns all that a heading of amounts says apart from its name: `€` for `Amount €`, and `sats`
@@ -97,6 +118,15 @@ fn unit_in(heading: &str) -> Option<&str> {
     Some(["in ", "in_", "In "].iter().find_map(|word| rest.strip_prefix(word)).unwrap_or(rest))
 }
 
+/// The rows of a file, apart from its heading.
+#[derive(Default)]
+pub(super) struct SortedRows<'t> {
+    /// The rows that must be payments.
+    pub(super) payments: Vec<Row<'t>>,
+    /// Titles, comments, totals and footers.
+    pub(super) skipped: Vec<Row<'t>>,
+}
+
 /// The positions of a file's columns.
 #[derive(Debug)]
 pub(super) struct Columns<'t> {
@@ -104,6 +134,8 @@ pub(super) struct Columns<'t> {
     /// The columns that are neither read nor named by `--ignore-column`.
     unread: BTreeSet<usize>,
     heading: Row<'t>,
+    /// Whether the file is a plain list, so that `heading` is only implied.
+    is_list: bool,
 }
 
 impl<'t> Columns<'t> {
@@ -111,84 +143,58 @@ impl<'t> Columns<'t> {
         table: &'t Table,
         vocabulary: &Vocabulary,
         ignored: &[String],
-    ) -> Result<Self, String> {
-        // As in `Amount USDC`. Beside a plain `Amount`, such a column is not read.
-        let has_unit =
-            |cell: &String| unit_in(cell).and_then(|unit| vocabulary.topic(unit)).is_some();
-        let is_heading = |row: &Row<'_>| {
-            let has = |column| row.cells.iter().any(|cell| column_of(cell) == Some(column));
-            let has_either = row.cells.iter().any(|cell| is_among(cell, RECIPIENT_OR_NAME));
-            (has(Column::Amount) || row.cells.iter().any(has_unit))
-                && (has(Column::Recipient) || has_either)
-        };
-        let Some(heading) = table.rows().take(HEADING_ROWS).find(is_heading) else {
-            return Self::of_list(table);
-        };
-        heading.check_quotes().map_err(|cause| format!("line {}: {cause}", heading.line))?;
-
-        let line = heading.line;
-        let mut positions = BTreeMap::new();
-        let named =
-            heading.cells.iter().enumerate().filter_map(|(at, it)| Some((at, column_of(it)?)));
-        let mut named: Vec<_> = named.collect();
-        if !named.iter().any(|(_, column)| *column == Column::Amount) {
-            let cells = heading.cells.iter().enumerate();
-            named.extend(
-                cells.filter(|(_, cell)| has_unit(cell)).map(|(at, _)| (at, Column::Amount)),
-            );
+    ) -> Result<Self, PayoutError> {
+        for row in table.rows().take(HEADING_ROWS) {
+            let named = named_columns(&row, vocabulary);
+            if includes(&named, Column::Amount) && includes(&named, Column::Recipient) {
+                return Self::of_heading(row, named, ignored).map_err(PayoutError::Heading);
+            }
         }
-        let has_address = named.iter().any(|(_, column)| *column == Column::Recipient);
-        let either = if has_address { Column::Name } else { Column::Recipient };
-        let cells = heading.cells.iter().enumerate();
-        named.extend(
-            cells.filter(|(_, it)| is_among(it, RECIPIENT_OR_NAME)).map(|(at, _)| (at, either)),
-        );
+        Self::of_list(table)
+    }
 
-        // The asset column decides, and exports put placeholders for the coin's address beside it.
-        if named.iter().any(|(_, column)| *column == Column::Asset) {
-            named.retain(|(_, column)| *column != Column::TokenAddress);
-        }
+    fn of_heading(
+        heading: Row<'t>,
+        named: Vec<(usize, Column)>,
+        ignored: &[String],
+    ) -> Result<Self, LineNote> {
+        heading.check_quotes().map_err(|cause| heading.note(cause))?;
 
         let ignored = BTreeSet::from_iter(ignored.iter().map(|name| letters(name)));
         let is_ignored = |index: usize| ignored.contains(&letters(heading.cell(index)));
+        let mut unread: BTreeSet<_> =
+            (0..heading.cells.len()).filter(|index| !is_ignored(*index)).collect();
+        let mut positions = BTreeMap::new();
         for (index, column) in named {
             // Otherwise a forgotten flag would change idempotency keys, and pay rows again.
             if is_ignored(index) {
-                return Err(format!(
-                    "line {line}: column {} is part of the payments, so --ignore-column cannot skip it; omit the option",
+                return Err(heading.note(format!(
+                    "column {} is part of the payments, so --ignore-column cannot skip it; omit the option",
                     quoted(heading.cell(index))
-                ));
+                )));
             }
             if let Some(earlier) = positions.insert(column, index) {
-                let (one, other) = (quoted(heading.cell(earlier)), quoted(heading.cell(index)));
-                return Err(format!(
-                    "line {line}: columns {one} and {other} mean the same; remove one"
-                ));
+                return Err(heading.same_columns_note(earlier, index));
             }
+            unread.remove(&index);
         }
-
-        let is_unread =
-            |index: &usize| !is_ignored(*index) && !positions.values().any(|at| at == index);
-        let unread = (0..heading.cells.len()).filter(is_unread).collect();
-        Ok(Self { positions, unread, heading })
+        Ok(Self { positions, unread, heading, is_list: false })
     }
 
     /// Reads a list as Electrum and Disperse take it: an address and an amount in each line. It has
     /// no title, because that could be a heading which is not understood.
-    fn of_list(table: &Table) -> Result<Self, String> {
-        if !table.rows().find(|row| !row.is_comment()).is_some_and(|row| row.may_have_address()) {
-            return Err("the file has no heading with the columns `recipient` and `amount`; add one, such as `recipient,amount,asset,reference`".to_owned());
+    fn of_list(table: &Table) -> Result<Self, PayoutError> {
+        let first = table.rows().find(|row| !row.is_comment());
+        if !first.is_some_and(|row| row.may_have_address()) {
+            return Err(PayoutError::NoHeading);
         }
         let cells = vec!["recipient".to_owned(), "amount".to_owned()];
         Ok(Self {
             positions: [(Column::Recipient, 0), (Column::Amount, 1)].into(),
             unread: BTreeSet::new(),
             heading: Row { line: 0, text: "", cells, has_stray_quote: false },
+            is_list: true,
         })
-    }
-
-    const fn is_list(&self) -> bool {
-        self.heading.line == 0
     }
 
     /// Returns whether `--out` has written the file.
@@ -214,8 +220,7 @@ impl<'t> Columns<'t> {
 
     /// Returns a cell without the apostrophe that marks text in a spreadsheet.
     pub(super) fn cell<'r>(&self, row: &'r Row<'_>, column: Column) -> &'r str {
-        let cell = self.positions.get(&column).map_or("", |index| row.cell(*index));
-        cell.strip_prefix('\'').map_or(cell, str::trim_start)
+        self.positions.get(&column).map_or("", |index| row.unmarked_cell(*index))
     }
 
     pub(super) fn amount_heading(&self) -> &str {
@@ -232,51 +237,51 @@ impl<'t> Columns<'t> {
         self.positions.iter().find(|(_, at)| **at == index).map(|(column, _)| *column)
     }
 
-    fn unused(&self) -> impl Iterator<Item = &str> {
-        let cells = self.heading.cells.iter().enumerate();
-        cells
-            .filter(|(at, it)| !it.is_empty() && self.column_at(*at).is_none())
-            .map(|(_, it)| &**it)
-    }
-
     /// Returns a note about the columns that are not read.
-    pub(super) fn ignored(&self) -> Option<String> {
-        let names = Vec::from_iter(self.unused().map(quoted));
+    pub(super) fn ignored_note(&self) -> Option<String> {
+        let mut names = Vec::new();
+        for (index, name) in self.heading.columns() {
+            if !name.is_empty() && self.column_at(index).is_none() {
+                names.push(quoted(name));
+            }
+        }
         (!names.is_empty()).then(|| format!("ignored columns: {}", names.join(", ")))
     }
 
-    /// Returns the rows that must be payments, and then the titles, comments, totals and footers.
-    pub(super) fn payment_rows(&self, table: &'t Table) -> (Vec<Row<'t>>, Vec<Row<'t>>) {
-        let (mut rows, mut skipped) = (Vec::new(), Vec::new());
-        let last = table.rows().filter(Row::may_have_address).last().map_or(0, |row| row.line);
+    pub(super) fn sort_rows(&self, table: &'t Table) -> SortedRows<'t> {
+        let last_with_address = table.rows().filter(Row::may_have_address).last();
+        let is_below_addresses =
+            |row: &Row<'_>| last_with_address.as_ref().is_none_or(|last| row.line > last.line);
+
+        let mut rows = SortedRows::default();
         for mut row in table.rows().filter(|row| row.cells != self.heading.cells) {
-            let is_label = |cell: &str| is_among(name_and_unit(cell).0, TOTALS);
-            let first = row.cells.iter().find(|cell| !cell.is_empty());
-            let recipient = self.cell(&row, Column::Recipient);
-            let is_total = first.is_some_and(|cell| is_label(cell))
-                && (recipient.is_empty() || is_label(recipient));
+            let is_title = row.line < self.heading.line;
             // In a list, a line such as `example.eth 7` is a payment.
-            let is_footer = !self.is_list()
-                && row.line > last
-                && row.cells.len() == 1
-                && row.cell(0).contains(' ');
-            let is_text = row.line < self.heading.line || row.is_comment() || is_total || is_footer;
+            let is_footer = !self.is_list && is_below_addresses(&row) && row.is_phrase();
+            let is_text = is_title || is_footer || row.is_comment() || self.is_total(&row);
             if is_text && !row.may_have_address() {
-                skipped.push(row);
+                rows.skipped.push(row);
                 continue;
             }
 
             // Disperse also separates by a space or an equals sign.
-            if let [cell] = row.cells.as_slice()
-                && self.is_list()
+            if self.is_list
+                && let [cell] = row.cells.as_slice()
                 && let Some((address, amount)) = cell.split_once([' ', '='])
             {
                 row.cells =
                     vec![address.to_owned(), amount.trim_start_matches([' ', '=']).to_owned()];
             }
-            rows.push(row);
+            rows.payments.push(row);
         }
-        (rows, skipped)
+        rows
+    }
+
+    fn is_total(&self, row: &Row<'_>) -> bool {
+        let is_label = |cell: &str| is_among(name_and_unit(cell).0, TOTALS);
+        let first = row.cells.iter().find(|cell| !cell.is_empty());
+        let recipient = self.cell(row, Column::Recipient);
+        first.is_some_and(|cell| is_label(cell)) && (recipient.is_empty() || is_label(recipient))
     }
 
     /// Refuses a row in which a part of a payment would be overlooked.
@@ -285,7 +290,7 @@ impl<'t> Columns<'t> {
         // `5 100` may be an amount and a further column.
         let has_one_number =
             || AmountCell::parse(row.cell(1)).is_ok_and(|amount| !amount.has_space());
-        if self.is_list() && !(row.cells.len() == 2 && has_one_number()) {
+        if self.is_list && !(row.cells.len() == 2 && has_one_number()) {
             return Err("without a heading, a line must have an address and then a plain amount; add a heading that names the file's columns, such as `recipient,amount,note`".into());
         }
         if row.is_comment() || row.line < self.heading.line {
@@ -294,7 +299,7 @@ impl<'t> Columns<'t> {
                     .into(),
             );
         }
-        for (index, cell) in row.cells.iter().enumerate().filter(|(_, cell)| !cell.is_empty()) {
+        for (index, cell) in row.columns().filter(|(_, cell)| !cell.is_empty()) {
             // The first column may lack a heading, as row numbers do.
             if index > 0 && self.heading.cell(index).is_empty() {
                 return Err(format!(
@@ -323,7 +328,8 @@ impl<'t> Columns<'t> {
         let heading = self.cell(&self.heading, Column::Name);
         let address = |column| read_address(self.cell(row, column)).ok();
         if self.has_ambiguous_name()
-            && address(Column::Name).is_some_and(|it| Some(it) != address(Column::Recipient))
+            && let Some(in_name) = address(Column::Name)
+            && Some(in_name) != address(Column::Recipient)
         {
             return Err(format!(
                 "columns {} and {} have different addresses; keep one recipient, and name a token's column `asset`",
@@ -337,17 +343,16 @@ impl<'t> Columns<'t> {
     /// An unquoted `1,234.50` is two cells, and would pay 1 if the next column takes any text.
     fn check_split_amount(&self, row: &Row<'_>) -> Result<(), String> {
         let index = self.positions.get(&Column::Amount).map_or(0, |at| at.saturating_add(1));
-        let (amount, next) = (self.cell(row, Column::Amount), row.cell(index));
-        let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+        let amount = self.cell(row, Column::Amount);
+        let next = row.cell(index);
+        let is_digits =
+            |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let number = next.split(' ').next().unwrap_or_default();
         let is_rest_of_amount = match number.split_once('.') {
             Some((whole, fraction)) => whole.len() == 3 && is_digits(whole) && is_digits(fraction),
             None if matches!(self.column_at(index), Some(Column::Name | Column::Note)) => true,
             // Other columns often hold integers, so only a surplus separator shows it.
-            None => {
-                row.text.matches(',').count() > self.heading.text.matches(',').count()
-                    && !row.text.contains('"')
-            }
+            None => row.has_more_commas_than(&self.heading),
         };
 
         let joined = format!("{amount},{next}");

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use quorate_formats::address_book::{entry::read_address, table::heading_words};
 use quorate_policy::{
     chain::{Asset, Chain},
     document::{
@@ -14,7 +13,10 @@ use quorate_policy::{
     },
 };
 
-use super::columns::{is_among, letters};
+use crate::{
+    address_book::entry::read_address,
+    table::words::{heading_words, is_among, letters},
+};
 
 const CURRENCY_NAMES: &str = "dollar dollars usdollar usdollars euro euros pounds sterling francs \
     yen yuan rmb rupees pesos cents 美元 欧元 人民币";

@@ -3,7 +3,7 @@
 mod files;
 mod units;
 
-use super::{amounts::detect_mark, *};
+use super::*;
 
 fn numbers(cells: &[&str]) -> Vec<Option<String>> {
     let mark = detect_mark(cells.iter().filter_map(|cell| AmountCell::parse(cell).ok()));

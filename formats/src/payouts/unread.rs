@@ -5,10 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use quorate_formats::address_book::{
-    entry::read_address,
-    table::{Row, heading_words},
-};
 use quorate_policy::{
     chain::{Address, Asset, Chain, token_at},
     document::{Document, units::format::network_unit},
@@ -16,9 +12,16 @@ use quorate_policy::{
 
 use super::{
     assets::{self, Unit},
-    columns::{Column, Columns, is_among},
-    quoted,
+    columns::{Column, Columns},
     terms::{Term, Topic, Vocabulary, words},
+};
+use crate::{
+    address_book::entry::read_address,
+    message::{LineNote, quoted},
+    table::{
+        Row,
+        words::{has_word, is_among},
+    },
 };
 
 /// The subject that a heading gives its cells.
@@ -128,14 +131,14 @@ impl<'a> Unread<'a> {
 
     /// Returns a problem for each column of the row that disagrees with its payment for the first
     /// time.
-    pub(super) fn check_row(&mut self, row: &Row<'_>, paid: Paid) -> Vec<String> {
+    pub(super) fn check_row(&mut self, row: &Row<'_>, paid: Paid) -> Vec<LineNote> {
         let mut problems = Vec::new();
         for column in &self.columns {
             if !self.refused.contains(&column.index)
                 && let Err(problem) = self.check_cell(column, row.cell(column.index), paid)
             {
                 self.refused.insert(column.index);
-                problems.push(problem);
+                problems.push(row.note(problem));
             }
         }
         problems
@@ -232,7 +235,8 @@ impl<'a> Unread<'a> {
     fn describe(&self, heading: &str, term: &Term, paid: Paid) -> String {
         let chain = paid.chain;
         let flag = ignore_flag(heading);
-        let symbol = network_unit(self.policy, chain, paid.unit.asset).map_or("", |unit| unit.0);
+        let symbol =
+            network_unit(self.policy, chain, paid.unit.asset).map_or("", |(symbol, _)| symbol);
         let cause = match term.topic {
             Topic::Currency => format!(
                 "a currency, but the row pays {symbol}, and Quorate does not convert currencies; work out each amount in its asset, then delete the column"
@@ -294,11 +298,6 @@ fn scale_of_amounts(text: &str) -> Option<Term> {
         (is_among(word, SCALES) && is_marked()) || is_among(word, "x100 x1000")
     })?;
     Some(Term::new(scale, Topic::Asset))
-}
-
-/// Returns whether a heading has one of these words.
-fn has_word(heading: &str, names: &str) -> bool {
-    heading_words(heading).iter().any(|word| is_among(word, names))
 }
 
 fn subject_of(heading: &str) -> Subject {

@@ -1,16 +1,16 @@
 //! The heading of a price file, and the rows that are not prices.
 
-use quorate_formats::address_book::table::{Row, Table};
 use quorate_policy::document::units::foreign::{is_currency, is_currency_sign};
 
 use super::{
-    number::{PriceCell, is_currency_code},
+    PriceError,
+    price::{PriceCell, is_currency_code},
     time::TimeCell,
 };
-use crate::payouts::quoted;
-
-/// The number of rows among which the heading is sought.
-const HEADING_ROWS: usize = 100;
+use crate::{
+    message::quoted,
+    table::{HEADING_ROWS, Row, Table, words::name_and_unit},
+};
 
 // The accepted headings, in lower case and without spaces or punctuation. If a file has several,
 // the earliest in the list is read.
@@ -28,7 +28,7 @@ const DOLLAR_TOKENS: &str = "usdt usdc";
 const UTC: &str = "utc gmt";
 
 fn is_listed(list: &str, word: &str) -> bool {
-    list.split(' ').any(|it| it.eq_ignore_ascii_case(word))
+    list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word))
 }
 
 /// Returns whether a word is a well-known currency of prices.
@@ -54,11 +54,10 @@ impl Heading {
             return Self { words: vec![asset.to_lowercase()], unit: "USD".to_owned() };
         }
 
-        let bracketed = cell.strip_suffix([')', ']']).and_then(|rest| rest.split_once(['(', '[']));
-        let (name, unit) = bracketed.unwrap_or((&cell, ""));
+        let (name, unit) = name_and_unit(&cell);
         let words = name.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
         let mut words = Vec::from_iter(words.map(str::to_lowercase));
-        let mut unit = unit.trim().to_owned();
+        let mut unit = unit.to_owned();
         if unit.is_empty() {
             let has_several = words.len() > 1;
             // Any three letters would also match `price_low`.
@@ -82,17 +81,19 @@ impl Heading {
         let starts =
             ["utc", "gmt", "+", "-", "africa/", "america/", "asia/", "australia/", "europe/"];
         let is_abbreviation = (2..=4).contains(&unit.len()) && unit.ends_with('t');
-        !self.names_utc() && (is_abbreviation || starts.iter().any(|it| unit.starts_with(it)))
+        !self.names_utc() && (is_abbreviation || starts.iter().any(|start| unit.starts_with(start)))
     }
 
+    /// Returns the position of the heading's name in a list. The lowest is preferred.
     fn rank(&self, names: &str) -> Option<usize> {
         let name = self.words.concat();
-        names.split(' ').position(|it| it == name)
+        names.split(' ').position(|listed| listed == name)
     }
 
     /// Ranks a heading such as `Close`, `ETH price` or, last, `ETH`.
     fn price_rank(&self, asset_names: &[String]) -> Option<usize> {
-        let is_asset = |word: &String| asset_names.iter().any(|it| it.eq_ignore_ascii_case(word));
+        let is_asset =
+            |word: &String| asset_names.iter().any(|name| name.eq_ignore_ascii_case(word));
         let words = self.words.iter().filter(|word| !is_asset(word));
         let rest = Self { words: words.cloned().collect(), unit: String::new() };
         if rest.words.is_empty() && !self.words.is_empty() {
@@ -111,69 +112,61 @@ pub(super) struct PriceColumns<'t> {
     price: usize,
     asset: Option<usize>,
     currencies: Vec<usize>,
-    is_utc: bool,
+    /// Whether the heading says that times are in UTC.
+    pub(super) is_utc: bool,
 }
 
 impl<'t> PriceColumns<'t> {
     pub(super) fn is_heading(row: &Row<'_>, names: &[String]) -> bool {
-        let cells = Vec::from_iter(row.cells.iter().map(|cell| Heading::parse(cell)));
-        cells.iter().any(|it| it.rank(TIMES).is_some())
-            && cells.iter().any(|it| it.price_rank(names).is_some())
+        let headings = Vec::from_iter(row.cells.iter().map(|cell| Heading::parse(cell)));
+        headings.iter().any(|heading| heading.rank(TIMES).is_some())
+            && headings.iter().any(|heading| heading.price_rank(names).is_some())
     }
 
-    pub(super) fn of(table: &'t Table, names: &[String]) -> Result<Self, String> {
-        let missing = "the file has no heading with the columns `date` and `price`; add one, such as `date,asset,price`";
+    pub(super) fn of(table: &'t Table, names: &[String]) -> Result<Self, PriceError> {
         let heading = table.rows().take(HEADING_ROWS).find(|row| Self::is_heading(row, names));
-        let heading = heading.ok_or(missing)?;
-        let cells = Vec::from_iter(heading.cells.iter().map(|cell| Heading::parse(cell)));
+        let heading = heading.ok_or(PriceError::NoHeading)?;
+        let body = table.rows().filter(|row| row.line > heading.line && row.cells != heading.cells);
+        let named = |list, taken| best_column(&heading, taken, |title| title.rank(list));
 
-        let best = |rank: &dyn Fn(&Heading) -> Option<usize>, except: Option<usize>| {
-            let ranked = cells.iter().enumerate().filter(|(at, _)| Some(*at) != except);
-            let mut ranked = Vec::from_iter(ranked.filter_map(|(at, it)| Some((rank(it)?, at))));
-            ranked.sort_unstable();
-            match *ranked.as_slice() {
-                [(rank, one), (next, other), ..] if rank == next => Err(format!(
-                    "line {}: columns {} and {} mean the same; remove one",
-                    heading.line,
-                    quoted(heading.cell(one)),
-                    quoted(heading.cell(other))
-                )),
-                _ => Ok(ranked.first().map(|(_, at)| *at)),
-            }
-        };
-
-        let time = best(&|it| it.rank(TIMES), None)?.ok_or(missing)?;
-        let time_of_day = best(&|it| it.rank(TIMES_OF_DAY), Some(time))?;
-        let price = best(&|it| it.price_rank(names), None)?.ok_or(missing)?;
-        let asset = best(&|it| it.rank(ASSETS), None)?;
+        let time = named(TIMES, None)?.ok_or(PriceError::NoHeading)?;
+        let time_of_day = named(TIMES_OF_DAY, Some(time))?;
+        let price = best_column(&heading, None, |title| title.price_rank(names))?;
+        let price = price.ok_or(PriceError::NoHeading)?;
 
         // A column `currency` names either the asset or the currency of its price.
-        let has_only_fiat = |at: usize| {
-            let mut rows =
-                table.rows().filter(|row| row.line > heading.line && row.cells != heading.cells);
-            cells.get(at).is_some_and(|it| it.rank(CURRENCIES).is_some())
-                && rows.all(|row| cell(&row, at).is_empty() || is_currency(cell(&row, at)))
-        };
-        let asset = asset.filter(|at| !has_only_fiat(*at));
-        let mut currencies = Vec::from_iter(best(&|it| it.rank(CURRENCIES), asset)?);
-        let read = [Some(time), time_of_day, Some(price), asset, currencies.first().copied()];
-        for (at, title) in cells.iter().enumerate().filter(|(at, _)| !read.contains(&Some(*at))) {
-            let rows =
-                table.rows().filter(|row| row.line > heading.line && row.cells != heading.cells);
-            if has_only_currencies(rows, at, title, names) {
+        let mut asset = named(ASSETS, None)?;
+        if let Some(at) = asset
+            && Heading::parse(heading.cell(at)).rank(CURRENCIES).is_some()
+            && body
+                .clone()
+                .all(|row| row.unmarked_cell(at).is_empty() || is_currency(row.unmarked_cell(at)))
+        {
+            asset = None;
+        }
+
+        let currency = named(CURRENCIES, asset)?;
+        let taken = [Some(time), time_of_day, Some(price), asset, currency];
+        let mut currencies = Vec::from_iter(currency);
+        for (at, title) in heading.columns() {
+            if !taken.contains(&Some(at))
+                && has_only_currencies(body.clone(), at, &Heading::parse(title), names)
+            {
                 currencies.push(at);
             }
         }
 
-        let mut times = [time].into_iter().chain(time_of_day).filter_map(|at| cells.get(at));
-        if let Some(other) = times.clone().find(|it| it.names_other_zone()) {
-            return Err(format!(
-                "line {}: the heading names the time zone {}; convert the times to UTC, or put the offset after each time instead",
-                heading.line,
-                quoted(&other.unit)
-            ));
+        let mut is_utc = false;
+        for at in [Some(time), time_of_day].into_iter().flatten() {
+            let title = Heading::parse(heading.cell(at));
+            if title.names_other_zone() {
+                return Err(PriceError::Heading(heading.note(format!(
+                    "the heading names the time zone {}; convert the times to UTC, or put the offset after each time instead",
+                    quoted(&title.unit)
+                ))));
+            }
+            is_utc |= title.names_utc();
         }
-        let is_utc = times.any(Heading::names_utc);
         Ok(Self { heading, time, time_of_day, price, asset, currencies, is_utc })
     }
 
@@ -186,32 +179,27 @@ impl<'t> PriceColumns<'t> {
         format!("reading the prices in column {price} by {time}{assets}")
     }
 
-    /// Returns whether the heading says that times are in UTC.
-    pub(super) const fn is_utc(&self) -> bool {
-        self.is_utc
-    }
-
     /// Returns the date, followed by the time of day if that has a column of its own.
     pub(super) fn time(&self, row: &Row<'_>) -> String {
-        let date = cell(row, self.time);
+        let date = row.unmarked_cell(self.time);
         let is_complete = date.contains(':') || (date.len() > 8 && date.parse::<u64>().is_ok());
-        match self.time_of_day.map(|at| cell(row, at)).filter(|_| !is_complete) {
-            None | Some("") => date.to_owned(),
-            Some(time) => format!("{date} {time}"),
+        match self.time_of_day.map(|at| row.unmarked_cell(at)) {
+            Some(time) if !is_complete && !time.is_empty() => format!("{date} {time}"),
+            _ => date.to_owned(),
         }
     }
 
     pub(super) fn price<'r>(&self, row: &'r Row<'_>) -> &'r str {
-        cell(row, self.price)
+        row.unmarked_cell(self.price)
     }
 
     /// Returns `None` if the file has no column of assets.
     pub(super) fn asset<'r>(&self, row: &'r Row<'_>) -> Option<&'r str> {
-        self.asset.map(|at| cell(row, at))
+        self.asset.map(|at| row.unmarked_cell(at))
     }
 
     pub(super) fn currencies<'r>(&self, row: &'r Row<'_>) -> impl Iterator<Item = &'r str> {
-        self.currencies.iter().map(|at| cell(row, *at))
+        self.currencies.iter().map(|at| row.unmarked_cell(*at))
     }
 
     pub(super) fn currency_in_heading(&self) -> String {
@@ -233,13 +221,13 @@ impl<'t> PriceColumns<'t> {
         if row.line < self.heading.line || row.is_comment() {
             return true;
         }
-        let time = cell(row, self.time);
+        let time = row.unmarked_cell(self.time);
         let is_word = |text: &str| {
             text.contains(char::is_alphabetic) && !text.contains(|c: char| c.is_ascii_digit())
         };
-        let cells = row.cells.iter().enumerate();
-        let mut others =
-            cells.filter(|(at, _)| self.asset != Some(*at) && !self.currencies.contains(at));
+        let mut others = row
+            .columns()
+            .filter(|(at, _)| self.asset != Some(*at) && !self.currencies.contains(at));
         let has_price = || matches!(PriceCell::parse(self.price(row)), Ok(Some(_)));
         is_word(time)
             || (time.is_empty() && (!has_price() || others.any(|(_, cell)| is_word(cell))))
@@ -250,14 +238,38 @@ impl<'t> PriceColumns<'t> {
     pub(super) fn check_cell_count(&self, row: &Row<'_>) -> Result<(), String> {
         row.check_quotes()?;
         let next = row.cell(self.price.saturating_add(1));
-        let is_split = !row.text.contains('"')
-            && row.text.matches(',').count() > self.heading.text.matches(',').count()
+        let is_split = row.has_more_commas_than(&self.heading)
             && row.text.contains(&format!("{},{next}", self.price(row)))
             && next.starts_with(|c: char| c.is_ascii_digit());
         if is_split || row.cells.len() > self.heading.cells.len() {
             return Err("the row has more cells than the heading; put quotes around a value that contains the separator".into());
         }
         Ok(())
+    }
+}
+
+/// Returns the column with the lowest rank, apart from the one that is `taken`. A tie is an error.
+fn best_column(
+    heading: &Row<'_>,
+    taken: Option<usize>,
+    rank_of: impl Fn(&Heading) -> Option<usize>,
+) -> Result<Option<usize>, PriceError> {
+    let mut ranked = Vec::new();
+    for (at, title) in heading.columns() {
+        if Some(at) != taken
+            && let Some(rank) = rank_of(&Heading::parse(title))
+        {
+            ranked.push((rank, at));
+        }
+    }
+
+    ranked.sort_unstable();
+    match *ranked.as_slice() {
+        [(rank, one), (next_rank, other), ..] if rank == next_rank => {
+            Err(PriceError::Heading(heading.same_columns_note(one, other)))
+        }
+        [(_, at), ..] => Ok(Some(at)),
+        [] => Ok(None),
     }
 }
 
@@ -270,19 +282,14 @@ fn has_only_currencies<'t>(
 ) -> bool {
     let is_titled = heading.words.iter().any(|word| is_listed(CURRENCY_WORDS, word));
     // The first rows show it, and every row is then checked against them.
-    let mut filled = rows.take(HEADING_ROWS).filter(|row| !cell(row, column).is_empty()).peekable();
+    let mut filled =
+        rows.take(HEADING_ROWS).filter(|row| !row.unmarked_cell(column).is_empty()).peekable();
     filled.peek().is_some()
         && filled.all(|row| {
-            let code = cell(&row, column);
+            let code = row.unmarked_cell(column);
             let is_code = is_known_currency(code)
                 || code.chars().all(is_currency_sign)
                 || (is_titled && is_currency_code(code));
             is_code && !asset_names.iter().any(|name| name.eq_ignore_ascii_case(code))
         })
-}
-
-/// Returns a cell without the apostrophe that marks text in a spreadsheet.
-fn cell<'r>(row: &'r Row<'_>, column: usize) -> &'r str {
-    let cell = row.cell(column);
-    cell.strip_prefix('\'').map_or(cell, str::trim_start)
 }

@@ -3,11 +3,13 @@
 use std::fmt;
 
 use alloy_primitives::U512;
-use quorate_formats::statement::decimal;
 use quorate_policy::{amount::Amount, document::units::foreign::is_currency_sign};
 use quorate_proto::books::SignedAmount;
 
-use crate::{args::transfer::DecimalMark, payouts::amounts::AmountCell};
+use crate::{
+    number::{AmountCell, DecimalMark},
+    statement::decimal,
+};
 
 /// The most decimals of a price.
 const MAX_PLACES: usize = 60;
@@ -27,9 +29,10 @@ pub(super) fn is_currency_code(word: &str) -> bool {
 
 pub(super) fn is_same_currency(one: &str, other: &str) -> bool {
     let stands_for = |sign: &str, code: &str| {
-        let codes =
-            SIGNS.iter().filter(|(it, _)| sign.ends_with(it)).flat_map(|it| it.1.split(' '));
-        codes.into_iter().any(|it| it.eq_ignore_ascii_case(code))
+        SIGNS.iter().any(|(known, codes)| {
+            sign.ends_with(known)
+                && codes.split(' ').any(|listed| listed.eq_ignore_ascii_case(code))
+        })
     };
     one.eq_ignore_ascii_case(other) || stands_for(one, other) || stands_for(other, one)
 }
@@ -47,7 +50,7 @@ impl PriceCell {
     /// Splits a cell; returns `None` for a missing value. The error completes a sentence about the
     /// price.
     pub(super) fn parse(cell: &str) -> Result<Option<Self>, &'static str> {
-        if MISSING.iter().any(|it| it.eq_ignore_ascii_case(cell)) {
+        if MISSING.iter().any(|missing| missing.eq_ignore_ascii_case(cell)) {
             return Ok(None);
         }
 
@@ -68,15 +71,16 @@ impl PriceCell {
         };
         let is_numeric =
             !digits.is_empty() && digits.chars().all(|c| !c.is_alphabetic() || "Ee".contains(c));
-        let shift = shift.filter(|_| is_valid && is_numeric).ok_or(
-            "must be a number with all its digits, and at most a currency sign or code such as USD",
-        )?;
-
-        Ok(Some(Self {
-            digits: digits.to_owned(),
-            shift: shift.into(),
-            currency: currency.to_owned(),
-        }))
+        match shift {
+            Some(shift) if is_valid && is_numeric => Ok(Some(Self {
+                digits: digits.to_owned(),
+                shift: shift.into(),
+                currency: currency.to_owned(),
+            })),
+            _ => Err(
+                "must be a number with all its digits, and at most a currency sign or code such as USD",
+            ),
+        }
     }
 
     /// Returns the number without its currency and exponent, if it has the form of one.
@@ -97,17 +101,19 @@ impl PriceCell {
             }
         })?;
         let number = cell.number(mark)?;
+
         let (whole, fraction) = number.split_once('.').unwrap_or((&number, ""));
-        let (mut digits, mut places) = (
-            format!("{whole}{fraction}").parse::<u128>().map_err(|_| "has more than 38 digits")?,
-            fraction.len().saturating_add(self.shift),
-        );
+        let mut digits: u128 =
+            format!("{whole}{fraction}").parse().map_err(|_| "has more than 38 digits")?;
+        let mut places = fraction.len().saturating_add(self.shift);
         while places > 0 && digits.is_multiple_of(10) {
-            (digits, places) = (digits / 10, places.saturating_sub(1));
+            digits /= 10;
+            places = places.saturating_sub(1);
         }
-        (places <= MAX_PLACES)
-            .then_some(Price { digits, places })
-            .ok_or("has more than 60 decimals")
+        if places > MAX_PLACES {
+            return Err("has more than 60 decimals");
+        }
+        Ok(Price { digits, places })
     }
 }
 

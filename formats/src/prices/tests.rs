@@ -2,8 +2,9 @@ use quorate_policy::time::parse_utc;
 
 use super::*;
 
-fn read(file: &[u8], args: &PriceArgs) -> Result<PriceList, String> {
-    PriceList::read(file, &["ETH".to_owned(), "native".to_owned()], args).map(|(list, _)| list)
+fn read(file: &[u8], notation: Notation) -> Result<PriceList, String> {
+    let read = PriceList::read(file, &["ETH".to_owned(), "native".to_owned()], notation);
+    read.map(|(list, _)| list).map_err(|error| error.to_string())
 }
 
 fn price_at(list: &PriceList, time: &str) -> Option<String> {
@@ -12,7 +13,7 @@ fn price_at(list: &PriceList, time: &str) -> Option<String> {
 
 #[track_caller]
 fn assert_refused(file: &str, parts: &[&str]) {
-    let message = read(file.as_bytes(), &PriceArgs::default()).expect_err(file);
+    let message = read(file.as_bytes(), Notation::default()).expect_err(file);
     assert!(parts.iter().all(|part| message.contains(part)), "{file}: {message}");
 }
 
@@ -39,7 +40,7 @@ fn files_as_people_save_them_give_the_same_prices() {
     let utf16 = Vec::from_iter(utf16.flat_map(u16::to_le_bytes));
     for file in files.map(str::as_bytes).into_iter().chain([utf16.as_slice()]) {
         let shown = String::from_utf8_lossy(file);
-        let list = read(file, &PriceArgs::default()).unwrap_or_else(|e| panic!("{shown}: {e}"));
+        let list = read(file, Notation::default()).unwrap_or_else(|e| panic!("{shown}: {e}"));
         let prices = ["01", "02", "03", "13"]
             .map(|day| price_at(&list, &format!("2026-12-{day}T12:00:00Z")));
         assert_eq!(prices, [None, Some("3100.25".into()), None, Some("2999".into())], "{shown}");
@@ -62,7 +63,7 @@ fn pairs_without_a_separator_and_freds_series_are_read() {
         ("observation_date,CBBTCUSD,CBETHUSD\n2026-12-01,9,\n2026-12-02,9,3100.25\n", "USD"),
     ] {
         let list =
-            read(file.as_bytes(), &PriceArgs::default()).unwrap_or_else(|e| panic!("{file}: {e}"));
+            read(file.as_bytes(), Notation::default()).unwrap_or_else(|e| panic!("{file}: {e}"));
         let prices = ["01", "02"].map(|day| price_at(&list, &format!("2026-12-{day}T12:00:00Z")));
         assert_eq!(
             (prices, list.currency.as_str()),
@@ -81,7 +82,7 @@ fn a_similar_token_does_not_pass_for_the_asset() {
         assert_refused(&format!("DATE,{series}\n2026-12-01,5\n"), &["no heading"]);
     }
     let file = b"DATE,CBETHUSD\n2026-12-01,5\n";
-    assert!(PriceList::read(file, &["cbETH".to_owned()], &PriceArgs::default()).is_err());
+    assert!(PriceList::read(file, &["cbETH".to_owned()], Notation::default()).is_err());
 }
 
 #[test]
@@ -124,7 +125,7 @@ fn options_settle_what_the_file_leaves_open() {
         (DecimalMark::Comma, DateOrder::Dmy, "2026-02-01T23:59:59Z", "1001"),
     ] {
         let (decimal_mark, date_order) = (Some(decimal_mark), Some(date_order));
-        let list = read(file, &PriceArgs { prices: None, decimal_mark, date_order }).unwrap();
+        let list = read(file, Notation { decimal_mark, date_order }).unwrap();
         assert_eq!(price_at(&list, time).as_deref(), Some(price));
     }
 }
@@ -133,7 +134,7 @@ fn options_settle_what_the_file_leaves_open() {
 #[test]
 fn values_are_exact() {
     let file = b"date,price (EUR)\n1970-01-01,3100.123456789012345678\n";
-    let list = read(file, &PriceArgs::default()).unwrap();
+    let list = read(file, Notation::default()).unwrap();
     let value = |amount| list.value(0, SignedAmount::parse(amount).unwrap(), 18).unwrap();
     assert_eq!(value("-100363636005090904").value, "-311.139662188016594767793975314661512912");
     assert_eq!(
@@ -150,21 +151,21 @@ fn any_column_of_currencies_is_read() {
         [("vs_currency", "eur"), ("vs_currency", "btc"), ("in", "EUR"), ("x", "€")]
     {
         let file = format!("date,symbol,{heading},price\n2026-12-02,eth,{cell},2900\n");
-        let list = read(file.as_bytes(), &PriceArgs::default()).expect(&file);
+        let list = read(file.as_bytes(), Notation::default()).expect(&file);
         assert!(list.check_priced_in("USD").is_err(), "{file}");
     }
     let file = "date,base_currency,source,price\n2026-12-02,ETH,CMC,2900\n";
-    assert_eq!(read(file.as_bytes(), &PriceArgs::default()).unwrap().currency, "");
+    assert_eq!(read(file.as_bytes(), Notation::default()).unwrap().currency, "");
 }
 
 #[test]
 fn prices_that_end_before_the_file_are_incomplete() {
     let check = |row| {
         let file = format!("date,asset,price\n2026-01-05,ETH,2500\n{row}\n");
-        read(file.as_bytes(), &PriceArgs::default()).unwrap().check_complete()
+        read(file.as_bytes(), Notation::default()).unwrap().check_complete()
     };
     for row in ["2027-01-04,ETH,#N/A", "2027-01-04,ETH,", "2026-01-06,BTC,1"] {
-        assert!(check(row).unwrap_err().contains("2026-01-05"), "{row}");
+        assert!(check(row).unwrap_err().to_string().contains("2026-01-05"), "{row}");
     }
     for row in ["2026-01-04,ETH,#N/A", "2026-01-05T23:00:00Z,BTC,1"] {
         assert_eq!(check(row), Ok(()), "{row}");

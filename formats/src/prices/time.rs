@@ -2,7 +2,24 @@
 
 use quorate_policy::time::instant::parse_instant;
 
-use crate::args::books::DateOrder;
+/// The order of day and month in a date that ends with the year.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DateOrder {
+    /// As in `31/12/2026`.
+    Dmy,
+    /// As in `12/31/2026`.
+    Mdy,
+}
+
+/// The facts about a file's times that a single cell may leave open.
+#[derive(Clone, Copy)]
+pub(super) struct TimeNotation {
+    pub(super) order: Option<DateOrder>,
+    /// Whether a date's last number is known to be its year, even with two digits.
+    pub(super) admits_short_years: bool,
+    /// Whether a time without a zone is in UTC.
+    pub(super) is_utc: bool,
+}
 
 const MONTHS: &str =
     "january february march april may june july august september october november december";
@@ -60,14 +77,9 @@ impl TimeCell {
         written_date(date).zip(time).map(|(date, time)| Self::Written(date, time)).ok_or(INVALID)
     }
 
-    /// Returns the instant. `is_order_given` says that the user stated `order`, and `is_utc` that
-    /// the heading names that zone.
-    pub(super) fn instant(
-        &self,
-        order: Option<DateOrder>,
-        is_order_given: bool,
-        is_utc: bool,
-    ) -> Result<u64, &'static str> {
+    /// Returns the Unix time in milliseconds.
+    pub(super) fn instant(&self, notation: TimeNotation) -> Result<u64, &'static str> {
+        let TimeNotation { order, admits_short_years, is_utc } = notation;
         let (&WrittenDate { year, month, day, is_order_open }, time) = match self {
             Self::Instant(ms) => return Ok(*ms),
             Self::Written(date, time) => (date, time),
@@ -75,7 +87,7 @@ impl TimeCell {
 
         let year = match year {
             100.. => year,
-            _ if is_order_given => year.saturating_add(2_000),
+            _ if admits_short_years => year.saturating_add(2_000),
             _ => {
                 return Err(
                     "has no four-digit year; if its last number is the year, pass --date-order dmy or mdy",

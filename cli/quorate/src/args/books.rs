@@ -6,6 +6,7 @@ use clap::{
     Args, Subcommand, ValueEnum,
     builder::{PossibleValuesParser, TypedValueParser as _},
 };
+use quorate_formats::prices;
 use quorate_proto::books::RowKind;
 
 use super::transfer::DecimalMark;
@@ -70,6 +71,16 @@ pub(crate) struct PriceArgs {
     /// The price file's order of day and month, if its dates leave it open, as 01/02/2026 does
     #[arg(long, value_name = "ORDER", requires = "prices")]
     pub(crate) date_order: Option<DateOrder>,
+}
+
+impl PriceArgs {
+    pub(crate) fn notation(&self) -> prices::Notation {
+        let date_order = self.date_order.map(|order| match order {
+            DateOrder::Dmy => prices::DateOrder::Dmy,
+            DateOrder::Mdy => prices::DateOrder::Mdy,
+        });
+        prices::Notation { decimal_mark: self.decimal_mark.map(Into::into), date_order }
+    }
 }
 
 /// `quorate books statement`.

@@ -209,6 +209,15 @@ pub(crate) enum DecimalMark {
     Comma,
 }
 
+impl From<DecimalMark> for quorate_formats::number::DecimalMark {
+    fn from(mark: DecimalMark) -> Self {
+        match mark {
+            DecimalMark::Point => Self::Point,
+            DecimalMark::Comma => Self::Comma,
+        }
+    }
+}
+
 /// `quorate transfer import`.
 #[derive(Debug, Args)]
 pub(crate) struct TransferImportArgs {

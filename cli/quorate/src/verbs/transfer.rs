@@ -14,7 +14,7 @@ use quorate_client::{
     Client, Error, Fix, RequestId, Retry, State, Transfer, TransferState, TransferStatus,
     transfer::{TransferQuery, sweeps::unit_of_all},
 };
-use quorate_formats::address_book::entry::read_address;
+use quorate_formats::{address_book::entry::read_address, payouts::derived_key};
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     document::{Document, PolicyHash, units::written::WrittenAmount},
@@ -40,7 +40,6 @@ use crate::{
     fail::{Exit, Fail},
     lifetime::Lifetime,
     output::{Reply, printable},
-    payouts::derived_key,
 };
 
 /// More decimals than any asset has, so that all spellings of an amount give one number.

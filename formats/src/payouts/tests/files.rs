@@ -2,11 +2,7 @@
 
 use quorate_policy::document::Document;
 
-use crate::{
-    args::transfer::TransferImportArgs,
-    fuzzing::parse_args,
-    payouts::{Payout, derived_key, read},
-};
+use crate::payouts::{Payout, PayoutOptions, derived_key, read};
 
 pub(super) const ANN: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 pub(super) const BOB: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
@@ -17,7 +13,7 @@ const MINT: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 const AIRDROP: &str = "token_type,token_address,receiver,amount,id";
 
 fn policy() -> Document {
-    let base = include_str!("../../../../../fuzz/seeds/tables-policy.toml");
+    let base = include_str!("../../../../fuzz/seeds/tables-policy.toml");
     let policy = format!(
         r#"{base}
 [[asset]]
@@ -52,19 +48,24 @@ retry_approvals = [{{ group = "treasury", min = 2 }}]
     Document::parse(policy.as_bytes()).expect("a valid policy")
 }
 
-fn arguments(flags: &str) -> TransferImportArgs {
-    let line = format!("file --wallet eth --batch may {flags}");
-    parse_args(&Vec::from_iter(line.split_whitespace())).expect("valid arguments")
-}
-
+/// Reads a file with the flags `--asset` and `--ignore-column`.
 pub(super) fn payouts(file: &str, flags: &str) -> Result<Vec<Payout>, String> {
-    read(file.as_bytes(), &policy(), &arguments(flags), "backend").map(|file| file.payouts)
+    let value = |flag| flags.split(' ').skip_while(|word| *word != flag).nth(1);
+    let options = PayoutOptions {
+        wallet: Some("eth"),
+        batch: Some("may"),
+        asset: value("--asset"),
+        ignored_columns: &Vec::from_iter(value("--ignore-column").map(str::to_owned)),
+        ..PayoutOptions::default()
+    };
+    let read = read(file.as_bytes(), &policy(), &options);
+    read.map(|file| file.payouts).map_err(|error| error.to_string())
 }
 
 #[track_caller]
 pub(super) fn assert_pays(file: &str, flags: &str, amounts: &[&str]) {
     let payouts = payouts(file, flags).expect(file);
-    let stated = Vec::from_iter(payouts.iter().map(|payout| payout.transfer.amount.as_str()));
+    let stated = Vec::from_iter(payouts.iter().map(|payout| payout.stated_amount.as_str()));
     assert_eq!(stated, amounts, "{file}");
 }
 
@@ -164,7 +165,7 @@ fn every_spelling_of_a_token_has_the_same_idempotency_key() {
             let file = format!("to,amount,token\n{recipient},2.5,{cell}");
             let payout = payouts(&file, "--asset ETH").expect(&file).remove(0);
             assert_eq!(payout.payment.amount, "2500000", "{file}");
-            assert_eq!(payout.idempotency_key(1), key, "{file}");
+            assert_eq!(payout.idempotency_key, key, "{file}");
         }
     }
 }

@@ -84,7 +84,7 @@ proptest! {
     fn unrelated_columns_leave_the_payments_unchanged(file in unrelated().prop_flat_map(file)) {
         let read = |file: &str| {
             let rows = payouts(file, "").unwrap_or_else(|error| panic!("{error}")).into_iter();
-            Vec::from_iter(rows.map(|row| (row.idempotency_key(1), row.payment)))
+            Vec::from_iter(rows.map(|row| (row.idempotency_key, row.payment)))
         };
         prop_assert_eq!(read(&file), read(&format!("to,amount,asset\n{ANN},500,ETH\n{BOB},0.5,ETH")));
     }
@@ -249,10 +249,4 @@ fn a_stray_quote_changes_neither_an_amount_nor_a_key() {
     for cells in ["\"1\"5,a", "1,\"a\"b", "1,\"a"] {
         assert_refused(&format!("to,amount,memo\n{ANN},{cells}\n"), "--asset ETH", &["quote"]);
     }
-}
-
-#[test]
-fn a_batch_of_the_transaction_builder_is_named() {
-    let batch = r#"{"version": "1.0", "chainId": "1", "meta": {}, "transactions": []}"#;
-    assert_refused(batch, "", &["Transaction Builder"]);
 }

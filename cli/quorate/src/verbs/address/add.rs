@@ -2,9 +2,12 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_formats::address_book::{
-    entry::{EntryFields, read_address, read_recipients},
-    import::{LineNote, read_entries},
+use quorate_formats::{
+    address_book::{
+        entry::{EntryFields, read_address, read_recipients},
+        import::read_entries,
+    },
+    message::LineNote,
 };
 use quorate_node_cli::{clock::now_ms, interrupt};
 use quorate_policy::{

@@ -5,9 +5,13 @@ use std::{
     io::{self, ErrorKind, Write},
 };
 
-use quorate_formats::statement::{
-    AccountStatement, CsvEncoder, PeriodInput, StatementLine, StatementScope, StatementTally,
-    Valuation, Zone, koinly_head, koinly_rows, without_inner_moves,
+use quorate_formats::{
+    message::shortened,
+    prices::PriceList,
+    statement::{
+        AccountStatement, CsvEncoder, PeriodInput, StatementLine, StatementScope, StatementTally,
+        Valuation, Zone, koinly_head, koinly_rows, without_inner_moves,
+    },
 };
 use quorate_node_cli::disk::create_atomically;
 use quorate_policy::time::format_utc;
@@ -24,8 +28,6 @@ use crate::{
     context::Context,
     fail::{Exit, Fail},
     output::{Output, Reply, aligned, printable},
-    payouts::shortened,
-    prices::PriceList,
 };
 
 /// The number of rows that are encoded at a time.
@@ -121,7 +123,7 @@ fn read_prices(
         return Ok(None);
     };
     let (prices, notes) =
-        PriceList::read(&bounded::read_or_stdin(path, bounded::LIST_FILE)?, names, args)
+        PriceList::read(&bounded::read_or_stdin(path, bounded::LIST_FILE)?, names, args.notation())
             .map_err(|cause| Fail::invalid(format_args!("{}: {cause}", path.display())))?;
     output.note(&format!("{}: {}", path.display(), shortened(notes)));
     Ok(Some(prices))
@@ -153,7 +155,7 @@ fn add_values(
     if !unpriced.is_empty() {
         output.must_see(&format!(
             "WARNING: rows or balances of these days in UTC have no price and no value; add prices for:\n{}",
-            shortened(unpriced.iter().cloned().collect())
+            shortened(&unpriced)
         ));
     }
     unpriced

@@ -1,15 +1,7 @@
 //! `quorate policy blocklist`. A block list consists of all active restrictions that carry its name.
 
-mod ascii;
 mod file;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(in crate::verbs) mod fuzzing;
-mod json;
-mod ofac;
-mod parsed;
 mod report;
-mod table;
-mod xml;
 
 use std::collections::{BTreeMap, BTreeSet};
 

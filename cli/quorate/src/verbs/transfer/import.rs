@@ -9,6 +9,7 @@ use quorate_client::{
     Client, Error, Fix, Prepared, Retry, TransferStatus,
     transfer::{CLOSING_UNVERIFIED, TransferQuery},
 };
+use quorate_formats::message::shortened;
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     chain::Address, document::Document, initiator::InitiatorKey, recipients::Payee,
@@ -59,7 +60,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     let policy = active_policy(&client).await?;
     let mut file = payouts::read(&bytes, &policy, args, initiator)
         .map_err(|error| Fail::invalid(format_args!("{}: {error}", args.file.display())))?;
-    payouts::shortened(file.notes.clone()).lines().for_each(|note| context.output.must_see(note));
+    shortened(&file.notes).lines().for_each(|note| context.output.must_see(note));
 
     let lifetime = Lifetime::new(&client, args.options.valid_for).await?;
     for payout in &mut file.payouts {

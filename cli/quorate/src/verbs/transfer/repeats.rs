@@ -3,13 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{TransferState, TransferStatus};
+use quorate_formats::{
+    message::shortened,
+    payouts::{Payment, without_suffix},
+};
 use quorate_policy::time::format_utc;
 
 use super::results::PayoutRow;
 use crate::{
     fail::{Exit, Fail},
     output::printable,
-    payouts::{self, Payment, Payout},
+    payouts::{Payout, payment_of},
 };
 
 /// The age up to which an equal payment under another key counts as a repeat, in milliseconds.
@@ -75,7 +79,7 @@ fn equal_payments<'a>(
     let keys = rows.iter().map(|row| comparable_key(&row.payout.transfer.idempotency_key));
     let keys = BTreeSet::from_iter(keys);
     let repeat = |status: &TransferStatus| {
-        let (since_ms, payouts) = unsent.get_mut(&Payment::of(status))?;
+        let (since_ms, payouts) = unsent.get_mut(&payment_of(status))?;
         let is_repeat = status.state != TransferState::Final
             || status.updated_ms >= *since_ms
             || keys.contains(&comparable_key(&status.idempotency_key));
@@ -86,7 +90,7 @@ fn equal_payments<'a>(
 
 /// Reduces a key to what survives a spreadsheet or retyping, without a suffix such as `#2`.
 fn comparable_key(key: &str) -> String {
-    let words = payouts::without_suffix(key).split(|c: char| !c.is_ascii_alphanumeric());
+    let words = without_suffix(key).split(|c: char| !c.is_ascii_alphanumeric());
     words.map(|word| word.trim_start_matches('0').to_ascii_lowercase()).collect()
 }
 
@@ -104,7 +108,7 @@ fn refuse(cause: &str, lines: Vec<String>, hint: &str) -> Result<(), Fail> {
     if lines.is_empty() {
         return Ok(());
     }
-    let message = format!("nothing was sent; {cause}:\n{}", payouts::shortened(lines));
+    let message = format!("nothing was sent; {cause}:\n{}", shortened(lines));
     Err(Fail::new(Exit::Conflict, message).hint(hint))
 }
 

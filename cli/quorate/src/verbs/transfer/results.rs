@@ -19,9 +19,10 @@ use crate::{
     disk,
     fail::{Exit, Fail},
     output::{Reply, printable},
-    payouts::{Payment, Payout, shortened},
+    payouts::{Payout, payment_of},
     verbs::{budgets::relabel, policy::trial::outcome_object},
 };
+use quorate_formats::message::shortened;
 
 /// The first line of a results file. Without the byte order mark Excel does not read UTF-8.
 const HEADING: &str = "\u{feff}line,reference,wallet,recipient,amount,memo,note,state,vouched_by,transaction_hash,fee,transfer_id,detail\n";
@@ -57,9 +58,7 @@ impl PayoutRow {
     /// Returns the row's transfer if it is another payment than the row's.
     pub(super) fn conflicting_transfer(&self) -> Option<&TransferStatus> {
         let Payout { payment, transfer, .. } = &self.payout;
-        self.status
-            .as_ref()
-            .filter(|it| Payment::of(it) != *payment || it.wallet != transfer.wallet)
+        self.status.as_ref().filter(|it| payment_of(it) != *payment || it.wallet != transfer.wallet)
     }
 
     fn object(&self) -> Value {
@@ -192,7 +191,7 @@ pub(super) fn reply(totals: &Totals, rows: &[PayoutRow], target: TargetState) ->
     let behind = behind.map(|(line, it)| {
         format!("line {line}: {}, transfer {}: {}", it.state, it.id, printable(&detail(it)))
     });
-    let mut lines = vec![shortened(behind.collect())];
+    let mut lines = vec![shortened(behind)];
     lines.extend(
         counts.iter().map(|((state, by), lines)| {
             format!("{:>6} {state}, according to the {by}", lines.len())

@@ -2,30 +2,36 @@
 
 use std::{collections::BTreeSet, path::Path};
 
+use quorate_formats::{
+    block_list::{FlaggedLine, ParsedList, UnreadAddress, UnreadReason},
+    message::shortened,
+};
 use serde_json::{Value, json};
 
-use super::parsed::{FlaggedLine, ParsedList, UnreadAddress, UnreadReason};
 use crate::{
     fail::Fail,
     output::{Reply, printable},
 };
 
-/// The maximum number of lines that an error message quotes.
-const MAX_NAMED: usize = 20;
-
-fn place(file: &Path, it: &FlaggedLine) -> String {
-    format!("{}:{}: {}", file.display(), it.line, printable(&it.text))
+fn place(file: &Path, flagged: &FlaggedLine) -> String {
+    format!("{}:{}: {}", file.display(), flagged.line, printable(&flagged.text))
 }
 
-fn unread_line(file: &Path, it: &UnreadAddress) -> String {
-    let currency = it.currency.as_ref().map(|code| format!("{code}: ")).unwrap_or_default();
-    format!("{} ({}{})", place(file, &it.place), printable(&currency), it.reason.description())
+fn unread_line(file: &Path, unread: &UnreadAddress) -> String {
+    let currency = unread.currency.as_ref().map(|code| format!("{code}: ")).unwrap_or_default();
+    format!(
+        "{} ({}{})",
+        place(file, &unread.place),
+        printable(&currency),
+        unread.reason.description()
+    )
 }
 
 /// Returns the invalid lines, without those that are just one unread address.
 fn invalid_lines(list: &ParsedList) -> impl Iterator<Item = &FlaggedLine> {
-    let unread = BTreeSet::from_iter(list.unread.iter().map(|it| (it.place.line, &it.place.text)));
-    list.invalid.iter().filter(move |it| !unread.contains(&(it.line, &it.text)))
+    let places = list.unread.iter().map(|unread| (unread.place.line, &unread.place.text));
+    let places = BTreeSet::from_iter(places);
+    list.invalid.iter().filter(move |invalid| !places.contains(&(invalid.line, &invalid.text)))
 }
 
 /// Fails if the list is empty, or if it is incomplete and that was not accepted.
@@ -34,19 +40,20 @@ pub(super) fn check(file: &Path, list: &ParsedList, skip_invalid: bool) -> Resul
     if !is_empty && (list.invalid.is_empty() || skip_invalid) {
         return Ok(());
     }
-    let unread = list.unread.iter().filter(|it| is_empty || it.reason.stops_import());
-    let unread = unread.map(|it| unread_line(file, it));
-    let mut lines = unread.chain(invalid_lines(list).map(|it| place(file, it)));
+
     let mut message = match list.invalid.len() {
         0 => format!("{} contains no address of a supported chain", file.display()),
         1 => "nothing was imported, because one entry has no valid address:".to_owned(),
         count => format!("nothing was imported, because {count} entries have no valid address:"),
     };
-    message.extend(lines.by_ref().take(MAX_NAMED).map(|line| format!("\n{line}")));
-    if let more @ 1.. = lines.count() {
-        message.push_str(&format!("\nand {more} more"));
+    let causes = list.unread.iter().filter(|unread| is_empty || unread.reason.stops_import());
+    let causes = causes.map(|unread| unread_line(file, unread));
+    let lines = shortened(causes.chain(invalid_lines(list).map(|invalid| place(file, invalid))));
+    if !lines.is_empty() {
+        message = format!("{message}\n{lines}");
     }
-    let is_cut = list.unread.iter().any(|it| it.reason == UnreadReason::Truncated);
+
+    let is_cut = list.unread.iter().any(|unread| unread.reason == UnreadReason::Truncated);
     Err(Fail::invalid(message).hint(if is_cut {
         "OFAC continues long remarks in a second file: import sdn.csv with --comments sdn_comments.csv, or import sdn.xml"
     } else if is_empty {
@@ -58,26 +65,28 @@ pub(super) fn check(file: &Path, list: &ParsedList, skip_invalid: bool) -> Resul
 
 /// Adds everything that needs attention to a reply.
 pub(super) fn add_to(reply: Reply, file: &Path, list: &ParsedList) -> Reply {
-    let mut lines =
-        Vec::from_iter(list.heading.iter().map(|it| format!("heading  {}", place(file, it))));
-    lines.extend(list.ignored.iter().map(|it| format!("ignored  {}", place(file, it))));
-    lines.extend(invalid_lines(list).map(|it| format!("skipped  {}", place(file, it))));
-    lines.extend(list.unread.iter().map(|it| format!("not read {}", unread_line(file, it))));
-    lines.extend(list.doubtful.iter().map(|it| {
+    let mut lines = Vec::new();
+    lines.extend(list.heading.iter().map(|row| format!("heading  {}", place(file, row))));
+    lines.extend(list.ignored.iter().map(|row| format!("ignored  {}", place(file, row))));
+    lines.extend(invalid_lines(list).map(|row| format!("skipped  {}", place(file, row))));
+    lines
+        .extend(list.unread.iter().map(|unread| format!("not read {}", unread_line(file, unread))));
+    lines.extend(list.doubtful.iter().map(|row| {
         format!(
             "doubtful {} is listed as written, but its checksum is wrong: check with the source",
-            place(file, it)
+            place(file, row)
         )
     }));
-    let objects = |all: &[FlaggedLine]| {
-        Value::from_iter(all.iter().map(|it| json!({"line": it.line, "text": it.text})))
+    let reply = if lines.is_empty() { reply } else { reply.line(&lines.join("\n")) };
+
+    let objects = |rows: &[FlaggedLine]| {
+        Value::from_iter(rows.iter().map(|row| json!({"line": row.line, "text": row.text})))
     };
     let unread = list.unread.iter().map(|UnreadAddress { place, currency, reason }| {
         json!({"line": place.line, "text": place.text, "currency": currency, "reason": reason.code()})
     });
-    let reply = if lines.is_empty() { reply } else { reply.line(&lines.join("\n")) };
     reply
-        .field("heading", list.heading.as_ref().map(|it| it.line).into())
+        .field("heading", list.heading.as_ref().map(|row| row.line).into())
         .field("ignored", objects(&list.ignored))
         .field("skipped", objects(&list.invalid))
         .field("doubtful", objects(&list.doubtful))

@@ -8,7 +8,7 @@
 use quorate_client::{Client, Error, Fix, TransferState, TransferStatus};
 
 use super::summary::SkipReason;
-use crate::payouts::derived_key;
+use quorate_formats::payouts::derived_key;
 
 const DAY_MS: u64 = 86_400_000;
 /// The most tries with one base. Their pauses add up to most of a day.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_formats::address_book::table::{Row, Table};
+use quorate_formats::table::{Row, Table};
 use quorate_policy::{chain::Address, solana::TokenProgram};
 
 use crate::{bounded, fail::Fail, verbs::backup::recover::wallet::RecoveredWallet};
