@@ -55,8 +55,9 @@ pub struct CsvEncoder {
     column_count: usize,
     /// The escaped unit, wallet, chain and asset.
     account: [String; 4],
-    /// The count of the encoded rows, and the balance after them.
-    encoded: (u64, SignedAmount),
+    encoded_rows: u64,
+    /// The balance after the encoded rows.
+    balance: SignedAmount,
 }
 
 impl CsvEncoder {
@@ -67,13 +68,13 @@ impl CsvEncoder {
         let account = [&unit.name, wallet, &chain.to_string(), &asset.to_string()]
             .map(|cell| text(cell).into_owned());
         let column_count = if has_prices { COLUMNS.len() } else { COLUMNS_WITHOUT_PRICES };
-        Self { encoded: (0, statement.opening), statement, column_count, account }
+        Self { encoded_rows: 0, balance: statement.opening, statement, column_count, account }
     }
 
     /// Returns the balance after the rows that it has encoded.
     #[must_use]
     pub const fn running_balance(&self) -> SignedAmount {
-        self.encoded.1
+        self.balance
     }
 
     /// Encodes the heading, the warnings and the opening balance.
@@ -87,13 +88,14 @@ impl CsvEncoder {
             note: owned_text(&warning.to_string()),
             ..self.line("warning")
         });
-        let (block, time_ms) =
-            progress.as_ref().map_or((None, None), |it| (it.reconciled_block, it.reconciled_ms));
-        let block = block.map(|block| block.to_string()).unwrap_or_default().into();
-        let lines = warnings.chain([
-            Cells { time_utc: time(time_ms), block, ..self.line("reconciled_through") },
-            self.opening(),
-        ]);
+        let mut reconciled = self.line("reconciled_through");
+        if let Some(progress) = progress {
+            reconciled.time_utc = time(progress.reconciled_ms);
+            reconciled.block =
+                progress.reconciled_block.map(|block| block.to_string()).unwrap_or_default().into();
+        }
+
+        let lines = warnings.chain([reconciled, self.opening()]);
         let columns = COLUMNS.get(..self.column_count).unwrap_or(COLUMNS);
         Ok([heading(columns).into_bytes(), self.encode(lines)?].concat())
     }
@@ -103,9 +105,10 @@ impl CsvEncoder {
     /// # Errors
     /// The CSV writer fails.
     pub fn rows(&mut self, lines: &[StatementLine]) -> io::Result<Vec<u8>> {
-        self.encoded = lines.iter().fold(self.encoded, |(count, balance), line| {
-            (count.saturating_add(1), balance.saturating_add(line.row.amount))
-        });
+        for line in lines {
+            self.encoded_rows = self.encoded_rows.saturating_add(1);
+            self.balance = self.balance.saturating_add(line.row.amount);
+        }
         self.encode(lines.iter().map(|line| self.row(line)))
     }
 
@@ -115,7 +118,7 @@ impl CsvEncoder {
     /// The encoded rows are not all rows of the statement.
     pub fn tail(self) -> io::Result<Vec<u8>> {
         let AccountStatement { kinds, unit, period, closing, .. } = &self.statement;
-        if self.encoded != (self.statement.row_count(), *closing) {
+        if self.encoded_rows != self.statement.row_count() || self.balance != *closing {
             return Err(io::Error::other("the rows do not add up to the closing balance"));
         }
         // Totals have a column of their own, so that the sum of `amount` counts each row once.
@@ -125,7 +128,7 @@ impl CsvEncoder {
             base_units: base_units(sum.net()),
             ..self.line("total")
         });
-        let closing = self.balance("closing_balance", period.last_ms(), *closing);
+        let closing = self.balance_line("closing_balance", period.last_ms(), *closing);
         self.encode(totals.chain([closing.valued(self.statement.closing_valuation.as_ref())]))
     }
 
@@ -153,7 +156,7 @@ impl CsvEncoder {
 
     fn opening(&self) -> Cells<'_> {
         let AccountStatement { period, opening, opening_valuation, .. } = &self.statement;
-        self.balance("opening_balance", period.start_ms(), *opening)
+        self.balance_line("opening_balance", period.start_ms(), *opening)
             .valued(opening_valuation.as_ref())
     }
 
@@ -163,7 +166,7 @@ impl CsvEncoder {
         Cells { line: line.into(), unit, wallet, chain, asset, ..Cells::default() }
     }
 
-    fn balance(
+    fn balance_line(
         &self,
         line: &'static str,
         time_ms: Option<u64>,
@@ -188,8 +191,8 @@ impl CsvEncoder {
             wallet: text(&row.wallet),
             counterparty: optional(&row.counterparty),
             label: text(&line.label),
-            reference: owned_text(&line.joined(|it| &it.reference)),
-            note: owned_text(&line.joined(|it| &it.note)),
+            reference: owned_text(&line.reference()),
+            note: owned_text(&line.note()),
             marks: owned_text(&row.marks.join(" ")),
             address: text(&row.address),
             block: row.block.to_string().into(),
@@ -229,8 +232,6 @@ fn base_units(amount: SignedAmount) -> Cow<'static, str> {
 
 /// Formats a time as spreadsheets recognise it in every locale: `2026-12-31 23:59:59`.
 pub(super) fn time(time_ms: Option<u64>) -> Cow<'static, str> {
-    let text = time_ms.map(format_utc).unwrap_or_default();
-    let parts =
-        text.split_once('T').and_then(|(day, time)| Some([day, time.get(.."23:59:59".len())?]));
-    parts.map(|parts| parts.join(" ")).unwrap_or_default().into()
+    let Some(time_ms) = time_ms else { return Cow::default() };
+    format!("{:.19}", format_utc(time_ms).replace('T', " ")).into()
 }

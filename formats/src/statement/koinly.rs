@@ -5,7 +5,7 @@ use std::io;
 
 use quorate_proto::books::{RowKind, SignedAmount};
 
-use super::{AccountStatement, StatementLine, Unit, Valuation, csv::time};
+use super::{AccountStatement, StatementLine, Unit, Valuation, csv::time, line::join_filled};
 use crate::spreadsheet::{records, text};
 
 const HEADING: &str = "Date,Sent Amount,Sent Currency,Received Amount,Received Currency,\
@@ -33,12 +33,15 @@ impl KoinlyLine<'_> {
             if self.amount.is_negative() { [amount, none()] } else { [none(), amount] };
 
         // A sign such as `$` names no currency. Without a worth, Koinly uses its own prices.
-        let has_code = |it: &&Valuation| {
-            !it.currency.is_empty() && it.currency.bytes().all(|byte| byte.is_ascii_alphabetic())
+        let is_code = |currency: &str| {
+            !currency.is_empty() && currency.bytes().all(|byte| byte.is_ascii_alphabetic())
         };
-        let worth = self.valuation.filter(has_code).map_or_else(none, |it| {
-            [it.value.trim_start_matches('-').to_owned(), it.currency.to_ascii_uppercase()]
-        });
+        let worth = match self.valuation {
+            Some(Valuation { value, currency, .. }) if is_code(currency) => {
+                [value.trim_start_matches('-').to_owned(), currency.to_ascii_uppercase()]
+            }
+            _ => none(),
+        };
 
         let amounts = [sent, received, none(), worth].into_iter().flatten();
         let texts =
@@ -72,15 +75,18 @@ pub fn koinly_head(statement: &AccountStatement) -> io::Result<Vec<u8>> {
 /// The CSV writer fails.
 pub fn koinly_rows(unit: &Unit, lines: &[StatementLine]) -> io::Result<Vec<u8>> {
     let lines = lines.iter().map(|line| {
-        let (row, reference, note) =
-            (&line.row, line.joined(|it| &it.reference), line.joined(|it| &it.note));
-        let words = [row.kind.as_str(), &line.label, &reference, &note];
+        let row = &line.row;
         KoinlyLine {
             time_ms: row.time_ms,
             amount: row.amount,
             valuation: line.valuation.as_ref(),
             tag: if row.kind == RowKind::Fee && row.amount.is_negative() { FEE_TAG } else { "" },
-            description: Vec::from_iter(words.into_iter().filter(|it| !it.is_empty())).join(" | "),
+            description: join_filled([
+                row.kind.as_str(),
+                &line.label,
+                &line.reference(),
+                &line.note(),
+            ]),
             transaction_hash: row.transaction_hash.as_deref().unwrap_or_default(),
         }
     });

@@ -48,11 +48,20 @@ pub struct StatementLine {
 }
 
 impl StatementLine {
-    /// Joins one field of its payments.
-    pub(super) fn joined(&self, field: fn(&PaymentReference) -> &str) -> String {
-        let fields = self.references.iter().map(field).filter(|it| !it.is_empty());
-        Vec::from_iter(fields).join(" | ")
+    /// Joins the references of its payments.
+    pub(super) fn reference(&self) -> String {
+        join_filled(self.references.iter().map(|payment| payment.reference.as_str()))
     }
+
+    /// Joins the notes of its payments.
+    pub(super) fn note(&self) -> String {
+        join_filled(self.references.iter().map(|payment| payment.note.as_str()))
+    }
+}
+
+/// Joins the texts that are not empty into one cell.
+pub(super) fn join_filled<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
+    Vec::from_iter(texts.into_iter().filter(|text| !text.is_empty())).join(" | ")
 }
 
 /// Makes the lines of consecutive rows of one chain and asset, given the balance before the first.
@@ -64,9 +73,9 @@ pub fn lines(
 ) -> Vec<StatementLine> {
     let labels = Labels::new(policy).with_address_book(now_ms);
     let mut rows = rows.peekable();
-    let first = rows.peek().map(|(row, _)| row);
-    let account =
-        first.and_then(|it| Chain::parse(&it.chain).ok().zip(Asset::parse(&it.asset).ok()));
+    let account = rows.peek().and_then(|(first, _)| {
+        Some((Chain::parse(&first.chain).ok()?, Asset::parse(&first.asset).ok()?))
+    });
     let label = |row: &Row| {
         let (chain, asset) = account?;
         // `Address::parse` would try every family, and encode the address again.

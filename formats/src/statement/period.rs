@@ -86,7 +86,11 @@ impl PeriodInput<'_> {
 
 /// Returns the numeric offset at the end of an RFC 3339 time.
 fn offset(time: &str) -> Option<Zone> {
-    Zone::parse(time.get(time.len().checked_sub("+09:00".len())?..)?).ok().filter(|_| is_time(time))
+    if !is_time(time) {
+        return None;
+    }
+    let start = time.len().checked_sub("+09:00".len())?;
+    Zone::parse(time.get(start..)?).ok()
 }
 
 fn is_time(text: &str) -> bool {
@@ -128,9 +132,13 @@ impl Period {
     /// # Errors
     /// [`ScopeError::EmptyPeriod`].
     pub fn new(from_ms: Option<u64>, until_ms: Option<u64>) -> Result<Self, ScopeError> {
-        let (from_ms, until_ms) = (from_ms.unwrap_or(0), until_ms.unwrap_or(u64::MAX));
-        let period = Self { from_ms, until_ms: until_ms.min(MAX_INSTANT_MS) };
-        (period.from_ms < period.until_ms).then_some(period).ok_or(ScopeError::EmptyPeriod)
+        let from_ms = from_ms.unwrap_or(0);
+        let until_ms = until_ms.unwrap_or(u64::MAX).min(MAX_INSTANT_MS);
+        if from_ms < until_ms {
+            Ok(Self { from_ms, until_ms })
+        } else {
+            Err(ScopeError::EmptyPeriod)
+        }
     }
 
     /// Reads a calendar month in UTC, such as `2026-12`.
@@ -143,7 +151,8 @@ impl Period {
 
     fn month_in(month: &str, zone: &Zone) -> Result<Self, ScopeError> {
         let day = |number: u8| midnight(&format!("{month}-{number:02}")).ok();
-        let (first, last) = day(1).zip((28..=31).rev().find_map(day)).ok_or(ScopeError::Month)?;
+        let first = day(1).ok_or(ScopeError::Month)?;
+        let last = (28..=31).rev().find_map(day).ok_or(ScopeError::Month)?;
         Self::new(Some(zone.start_of(first)), Some(zone.start_of(last.saturating_add(DAY_MS))))
     }
 

@@ -84,16 +84,13 @@ impl StatementScope {
         asset: &str,
         period: Period,
     ) -> Result<Self, ScopeError> {
-        let selector = WalletSelector::parse(wallet).ok().filter(|it| it.to_child.is_none());
-        let id = selector.ok_or(ScopeError::Wallet)?.wallet;
-        let chain = policy.wallets().values().find(|it| it.id.as_str() == id).map(|it| it.chain);
-        let units =
-            chain.map_or_else(|| Units::of_wallets(policy, None), |it| Units::of_chain(policy, it));
-        // Statements show an EVM coin under its network's symbol, so that must select it too.
-        let coin = chain.and_then(|chain| network_unit(policy, chain, Asset::Native));
-        let coin = coin.filter(|(name, _)| name.eq_ignore_ascii_case(asset)).map(|_| Asset::Native);
-        let asset = Asset::read(asset).ok().or_else(|| units.asset_named(asset).ok()).or(coin);
-        let asset = asset.ok_or(ScopeError::Asset)?;
+        let Ok(WalletSelector { wallet: id, to_child: None, .. }) = WalletSelector::parse(wallet)
+        else {
+            return Err(ScopeError::Wallet);
+        };
+        let in_policy = policy.wallets().values().find(|wallet| wallet.id.as_str() == id);
+        let chain = in_policy.map(|wallet| wallet.chain);
+        let asset = read_asset(policy, chain, asset).ok_or(ScopeError::Asset)?;
         Ok(Self { wallet: wallet.to_owned(), asset, chain, period, zone: Zone::UTC })
     }
 
@@ -104,7 +101,10 @@ impl StatementScope {
             Some(chain) => network_unit(policy, chain, self.asset),
             None => Units::of_wallets(policy, None).unit(self.asset).ok(),
         };
-        unit.map(|(name, _)| name.to_owned()).into_iter().chain([self.asset.to_string()]).collect()
+        match unit {
+            Some((symbol, _)) => vec![symbol.to_owned(), self.asset.to_string()],
+            None => vec![self.asset.to_string()],
+        }
     }
 
     /// Returns a file name that is safe in a header and on every file system.
@@ -115,4 +115,18 @@ impl StatementScope {
         let name = Vec::from_iter(words).join("_");
         name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-") + ".csv"
     }
+}
+
+/// Reads an asset in the policy's notation, or by its symbol.
+fn read_asset(policy: &Document, chain: Option<Chain>, text: &str) -> Option<Asset> {
+    let units = match chain {
+        Some(chain) => Units::of_chain(policy, chain),
+        None => Units::of_wallets(policy, None),
+    };
+    if let Ok(asset) = Asset::read(text).or_else(|_| units.asset_named(text)) {
+        return Some(asset);
+    }
+    // Statements show an EVM coin under its network's symbol, so that must select it too.
+    let (symbol, _) = network_unit(policy, chain?, Asset::Native)?;
+    symbol.eq_ignore_ascii_case(text).then_some(Asset::Native)
 }

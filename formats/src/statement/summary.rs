@@ -176,44 +176,24 @@ impl AccountStatement {
         scope: &StatementScope,
         sums: StatementSums<'_>,
     ) -> Result<Self, ScopeError> {
-        let StatementScope { asset, period, .. } = *scope;
-        let StatementSums { opening, kinds, .. } = sums;
         let chain = sums.chain.and_then(|chain| Chain::parse(chain).ok()).or(scope.chain);
         let chain = chain.ok_or(ScopeError::UnknownWallet)?;
-
-        let progress = sums.chains.iter().find(|it| it.chain == chain.to_string());
-        let (opened_ms, booked_ms) = progress.map(|it| (it.opened_ms, it.block_ms)).unzip();
-        let reconciled_ms = progress.and_then(|it| it.reconciled_ms);
-        let ends_after = |ms: Option<u64>| ms.is_none_or(|ms| period.until_ms > ms);
-        let is_unexplained = |it: &KindSum| {
-            it.kind == RowKind::Unexplained && (sums.has_unexplained_address || !it.net().is_zero())
-        };
-
-        let warnings = [
-            sums.chain.is_none().then_some(Warning::NoRows),
-            opened_ms
-                .filter(|ms| period.from_ms < *ms)
-                .map(|opened_ms| Warning::StartsBeforeBooks { opened_ms }),
-            ends_after(booked_ms).then_some(Warning::Incomplete { booked_ms }),
-            ends_after(reconciled_ms).then_some(Warning::NotReconciled { reconciled_ms }),
-            kinds.iter().any(is_unexplained).then_some(Warning::Unexplained),
-            sums.stale_since_ms.map(|issued_ms| Warning::Stale { issued_ms }),
-        ];
+        let progress = sums.chains.iter().find(|progress| progress.chain == chain.to_string());
 
         Ok(Self {
             wallet: scope.wallet.clone(),
             chain,
-            asset,
-            period,
+            asset: scope.asset,
+            period: scope.period,
             zone: scope.zone.clone(),
-            unit: Unit::of(policy, chain, asset),
-            opening,
+            unit: Unit::of(policy, chain, scope.asset),
+            opening: sums.opening,
             opening_valuation: None,
-            closing: opening.saturating_add(kinds.iter().map(KindSum::net).sum()),
+            closing: sums.opening.saturating_add(sums.kinds.iter().map(KindSum::net).sum()),
             closing_valuation: None,
-            kinds,
             progress: progress.cloned(),
-            warnings: warnings.into_iter().flatten().collect(),
+            warnings: warnings(&sums, scope.period, progress),
+            kinds: sums.kinds,
         })
     }
 
@@ -228,4 +208,38 @@ impl AccountStatement {
     pub fn row_count(&self) -> u64 {
         self.kinds.iter().fold(0, |count, kind| count.saturating_add(kind.rows))
     }
+}
+
+fn warnings(
+    sums: &StatementSums<'_>,
+    period: Period,
+    progress: Option<&ChainProgress>,
+) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    if sums.chain.is_none() {
+        warnings.push(Warning::NoRows);
+    }
+    if let Some(&ChainProgress { opened_ms, .. }) = progress
+        && period.from_ms < opened_ms
+    {
+        warnings.push(Warning::StartsBeforeBooks { opened_ms });
+    }
+
+    let booked_ms = progress.map(|progress| progress.block_ms);
+    if booked_ms.is_none_or(|ms| period.until_ms > ms) {
+        warnings.push(Warning::Incomplete { booked_ms });
+    }
+    let reconciled_ms = progress.and_then(|progress| progress.reconciled_ms);
+    if reconciled_ms.is_none_or(|ms| period.until_ms > ms) {
+        warnings.push(Warning::NotReconciled { reconciled_ms });
+    }
+
+    let mut unexplained = sums.kinds.iter().filter(|sum| sum.kind == RowKind::Unexplained);
+    if unexplained.any(|sum| sums.has_unexplained_address || !sum.net().is_zero()) {
+        warnings.push(Warning::Unexplained);
+    }
+    if let Some(issued_ms) = sums.stale_since_ms {
+        warnings.push(Warning::Stale { issued_ms });
+    }
+    warnings
 }

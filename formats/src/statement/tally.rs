@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::KindSum;
 use quorate_policy::document::Document;
 use quorate_proto::books::{ChainProgress, Row, RowKind, SignedAmount};
 
 use super::{
-    AccountStatement, ScopeError, StatementLine, StatementScope, line::lines,
+    AccountStatement, KindSum, ScopeError, StatementLine, StatementScope, line::lines,
     summary::StatementSums,
 };
 
@@ -45,7 +44,7 @@ impl<'a> StatementTally<'a> {
         if row.asset != self.asset || (row.wallet != *wallet && row.wallet_id() != wallet) {
             return;
         }
-        let is_own = |it: &ChainTally| it.chain.as_ref() == Some(&row.chain);
+        let is_own = |tally: &ChainTally| tally.chain.as_ref() == Some(&row.chain);
         if !self.tallies.iter().any(is_own) {
             self.tallies
                 .push(ChainTally { chain: Some(row.chain.clone()), ..ChainTally::default() });
@@ -74,36 +73,34 @@ impl<'a> StatementTally<'a> {
         stale_since_ms: Option<u64>,
         now_ms: u64,
     ) -> Result<(AccountStatement, Vec<StatementLine>), ScopeError> {
-        let (scope, current) = (self.scope, self.scope.chain.map(|it| it.to_string()));
         // As in the coordinator's index: the wallet's present chain, or else its latest.
-        let tally = self.tallies.into_iter().max_by_key(|it| it.chain == current);
+        let present = self.scope.chain.map(|chain| chain.to_string());
+        let tally = self.tallies.into_iter().max_by_key(|tally| tally.chain == present);
         let ChainTally { chain, opening, mut rows, unexplained } = tally.unwrap_or_default();
-        let has_unexplained_address = unexplained.values().any(|it| !it.is_zero());
-
         // The sort is stable, so rows of equal time stay in the order of the book.
         rows.sort_by_key(|row| row.time_ms);
-        let mut kinds = BTreeMap::new();
-        for &Row { kind, amount, .. } in &rows {
-            let (gains, losses) = (SignedAmount::ZERO, SignedAmount::ZERO);
-            let sum = kinds.entry(kind).or_insert(KindSum { kind, rows: 0, gains, losses });
-            sum.rows = sum.rows.saturating_add(1);
-            let side = if amount.is_negative() { &mut sum.losses } else { &mut sum.gains };
-            *side = side.saturating_add(amount);
-        }
 
-        let (chain, kinds) = (chain.as_deref(), kinds.into_values().collect());
         let sums = StatementSums {
-            chain,
+            chain: chain.as_deref(),
             opening,
-            kinds,
-            has_unexplained_address,
+            kinds: sums_by_kind(&rows),
+            has_unexplained_address: unexplained.values().any(|sum| !sum.is_zero()),
             chains,
             stale_since_ms,
         };
-        let statement = AccountStatement::new(policy, scope, sums)?;
-        Ok((
-            statement,
-            lines(policy, now_ms, opening, rows.into_iter().map(|row| (row, Vec::new()))),
-        ))
+        let statement = AccountStatement::new(policy, self.scope, sums)?;
+        let rows = rows.into_iter().map(|row| (row, Vec::new()));
+        Ok((statement, lines(policy, now_ms, opening, rows)))
     }
+}
+
+fn sums_by_kind(rows: &[Row]) -> Vec<KindSum> {
+    let mut sums = BTreeMap::new();
+    for &Row { kind, amount, .. } in rows {
+        let sum = sums.entry(kind).or_insert_with(|| KindSum { kind, ..KindSum::default() });
+        sum.rows = sum.rows.saturating_add(1);
+        let side = if amount.is_negative() { &mut sum.losses } else { &mut sum.gains };
+        *side = side.saturating_add(amount);
+    }
+    sums.into_values().collect()
 }

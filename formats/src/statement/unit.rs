@@ -2,6 +2,7 @@
 
 use quorate_policy::{
     chain::{Asset, Chain},
+    digits::group_digits,
     document::{Document, units::format::network_unit},
 };
 use quorate_proto::books::SignedAmount;
@@ -32,8 +33,10 @@ impl Unit {
     /// Like [`Self::of`], for a chain and an asset as rows spell them.
     #[must_use]
     pub fn of_row(policy: &Document, chain: &str, asset: &str) -> Self {
-        let known = Chain::parse(chain).ok().zip(Asset::read(asset).ok());
-        known.map(|(chain, asset)| Self::of(policy, chain, asset)).unwrap_or_default()
+        match (Chain::parse(chain), Asset::read(asset)) {
+            (Ok(chain), Ok(asset)) => Self::of(policy, chain, asset),
+            _ => Self::default(),
+        }
     }
 
     /// Formats an amount as a plain number, such as `-1234.5`.
@@ -46,13 +49,8 @@ impl Unit {
     /// Formats an amount for reading, such as `-1,234.5 USDC`.
     #[must_use]
     pub fn text(&self, amount: SignedAmount) -> String {
-        let mut text = self.number(amount);
-        let first_digit = usize::from(amount.is_negative());
-        let end = text.find('.').unwrap_or(text.len());
-        for at in (first_digit..=end).rev().step_by(3).skip(1).filter(|at| *at > first_digit) {
-            text.insert(at, ',');
-        }
-        format!("{text} {}", self.name)
+        let sign = if amount.is_negative() { "-" } else { "" };
+        format!("{sign}{} {}", group_digits(&self.number(amount.magnitude().into())), self.name)
     }
 }
 
