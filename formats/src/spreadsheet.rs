@@ -76,7 +76,7 @@ fn may_be_converted(cell: &str) -> bool {
         NUMBER_WORDS.iter().any(|known| {
             let is_long_enough = word.len() >= known.len().min(3);
             is_long_enough
-                && known.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
+                && known.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
         })
     };
     if cell.starts_with("0x") {

@@ -8,12 +8,14 @@
 //! |---|---|
 //! | `visit` | the caller's session and language, and origin and CSRF checks |
 //! | `sessions`, `tickets`, `sign_in`, `audit` | sign-in, session lifetime, and their audit entries |
+//! | `permissions` | the actions that the policy allows the signed-in person |
 //! | `layout`, `pages`, `assets` | rendering; the templates are in `templates/` |
 //! | `text`, `display`, `rounded`, `changes` | translations, and localised values and policy changes |
 //! | `statements`, `approvals`, `rejection` | texts to sign and their signatures; batches; reasons |
 //! | `transfers`, `retries`, `transfer_status` | starting a transfer; retrying it; its state on the chain |
 //! | `proposals`, `quorum`, `enrolment` | changes for which several approvers' signatures are collected |
 //! | `addresses` | additions to the address book, and removals from it |
+//! | `form` | the fields of forms that select what a page shows |
 //! | `filter`, `search_text`, `export` | payment filters, search and exports |
 //! | `incoming`, `outgoing`, `timeline` | deposits and requests, and their merged list |
 //! | `books`, `statement_form` | rows of the books; the choice of an account statement |
@@ -23,12 +25,12 @@ use std::sync::Arc;
 
 use axum::{Router, routing::get};
 use quorate_coordinator_store::log;
-use quorate_proto::v1::{Failure, FailureCode};
+use quorate_proto::v1::FailureCode;
 
 use self::visit::{call, governing_call, governing_page, open_call, open_page, page};
 use crate::{
     export::RunningExports,
-    http::{Pages, Problem, Site},
+    http::{Pages, Problem, Site, forbid, refuse},
 };
 
 mod addresses;
@@ -41,12 +43,14 @@ mod display;
 mod enrolment;
 mod export;
 mod filter;
+mod form;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod incoming;
 mod layout;
 mod outgoing;
 mod pages;
+mod permissions;
 mod proposals;
 mod quorum;
 mod rejection;
@@ -158,16 +162,12 @@ pub(crate) fn is_sign_in_path(path: &str) -> bool {
         })
 }
 
-fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Problem {
-    Failure::new(code, message).hint(hint).into()
-}
-
 fn internal(error: impl std::fmt::Display) -> Problem {
     log::error!(%error, "console request failed");
     refuse(FailureCode::Internal, "the console request failed", "see the coordinator's log")
 }
 
-fn random() -> Result<[u8; 32], Problem> {
+fn random_bytes() -> Result<[u8; 32], Problem> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(internal)?;
     Ok(bytes)

@@ -1,6 +1,5 @@
-//! Downloads.
+//! Responses that browsers save as files, and the limit of one running export per caller.
 
-use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Weak},
@@ -11,9 +10,10 @@ use axum::{
     http::header,
     response::{IntoResponse as _, Response},
 };
-use quorate_proto::v1::{Failure, FailureCode};
+use parking_lot::Mutex;
+use quorate_proto::v1::FailureCode;
 
-use crate::http::Problem;
+use crate::http::{Problem, refuse};
 
 pub(crate) const CSV: &str = "text/csv; charset=utf-8";
 
@@ -32,8 +32,8 @@ impl<K: Ord> RunningExports<K> {
         let mut running = self.0.lock();
         running.retain(|_, turn| turn.strong_count() > 0);
         if running.contains_key(&owner) {
-            let failure = Failure::new(FailureCode::Limit, "another export of yours is running");
-            return Err(failure.hint("try again when it has ended").into());
+            let message = "another export of yours is running";
+            return Err(refuse(FailureCode::Limit, message, "try again when it has ended"));
         }
         let turn = Arc::new(());
         running.insert(owner, Arc::downgrade(&turn));

@@ -9,6 +9,7 @@
 //! | `input` | parsing of bodies and queries |
 //! | `problem` | error responses, as defined by RFC 9457 |
 //! | `route` | an API operation, from which both its handler and its description are built |
+//! | `call` | an admitted call, and its parameters |
 //! | `v1` | the operations and their JSON types |
 //! | `openapi` | the OpenAPI document |
 
@@ -19,10 +20,11 @@ use quorate_coordinator_engine::{api::Api, config::Origin, intake::limit::Accoun
 use tokio_util::sync::CancellationToken;
 
 pub use self::listener::Listener;
-pub(crate) use self::problem::Problem;
+pub(crate) use self::problem::{Problem, forbid, refuse};
 
 mod auth;
 mod budget;
+mod call;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod guard;

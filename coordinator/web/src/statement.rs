@@ -14,6 +14,9 @@ use quorate_coordinator_engine::{
     },
     clock,
 };
+use quorate_formats::statement::{
+    AccountStatement, CsvEncoder, StatementLine, StatementScope, StatementSums, lines,
+};
 use quorate_policy::{document::Document, governance::Installed};
 use quorate_proto::{
     books::SignedAmount,
@@ -21,9 +24,6 @@ use quorate_proto::{
 };
 
 use crate::http::Problem;
-use quorate_formats::statement::{
-    AccountStatement, CsvEncoder, ScopeError, StatementLine, StatementScope, StatementSums, lines,
-};
 
 /// Consecutive lines of a statement.
 pub(crate) struct LineList {
@@ -34,12 +34,8 @@ pub(crate) struct LineList {
 
 impl LineList {
     fn new(policy: &Document, balance: SignedAmount, list: RowList) -> Self {
-        let lines = lines(
-            policy,
-            clock::now_ms(),
-            balance,
-            list.rows.into_iter().map(|it| (it.row, it.references)),
-        );
+        let rows = list.rows.into_iter().map(|listed| (listed.row, listed.references));
+        let lines = lines(policy, clock::now_ms(), balance, rows);
         let balance = lines.last().map_or(balance, |line| line.balance);
         Self { lines, next: list.next.map(|next| hex::encode(format!("{balance} {next}"))) }
     }
@@ -50,12 +46,6 @@ pub(crate) struct CsvFile {
     pub(crate) name: String,
     /// The contents. After an error the transfer must be aborted, not ended.
     pub(crate) parts: BoxStream<'static, Result<Vec<u8>, Problem>>,
-}
-
-impl From<ScopeError> for Problem {
-    fn from(error: ScopeError) -> Self {
-        Self::malformed(error.field(), error.to_string())
-    }
 }
 
 fn query(scope: &StatementScope) -> StatementQuery {
@@ -106,15 +96,19 @@ pub(crate) async fn following(
     cursor: &str,
     limit: u32,
 ) -> Result<LineList, Problem> {
-    let text = hex::decode(cursor).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-    let parts = text.as_deref().and_then(|text| text.split_once(' '));
-    let parts = parts.and_then(|(balance, next)| Some((SignedAmount::parse(balance).ok()?, next)));
-    let (balance, next) = parts.ok_or_else(|| {
+    let (balance, next) = parse_cursor(cursor).ok_or_else(|| {
         Problem::malformed("cursor", "the cursor does not belong to a statement")
             .hint("send `next_cursor` unchanged")
     })?;
-    let list = calls.statement_rows(query(scope), next.to_owned(), limit).await;
+    let list = calls.statement_rows(query(scope), next, limit).await;
     Ok(LineList::new(policy, balance, list.map_err(Problem::about("cursor"))?))
+}
+
+/// Splits a cursor into the running balance and the index's own cursor.
+fn parse_cursor(cursor: &str) -> Option<(SignedAmount, String)> {
+    let text = String::from_utf8(hex::decode(cursor).ok()?).ok()?;
+    let (balance, next) = text.split_once(' ')?;
+    Some((SignedAmount::parse(balance).ok()?, next.to_owned()))
 }
 
 /// Starts a CSV file. It reads the first lines at once, so that a refusal precedes the headers, and
@@ -152,7 +146,8 @@ impl CsvDownload {
             return Ok(Some((encoded(download.encoder.tail())?, None)));
         };
         let Self { calls, policy, scope, encoder, .. } = &mut download;
-        let read = rows.next.take().map(|it| calls.statement_rows(query(scope), it, MAX_ROWS));
+        let read =
+            rows.next.take().map(|cursor| calls.statement_rows(query(scope), cursor, MAX_ROWS));
         let encode = async {
             encoder.rows(&LineList::new(policy.document(), encoder.running_balance(), rows).lines)
         };

@@ -181,7 +181,8 @@ impl CsvEncoder {
     }
 
     fn row<'a>(&'a self, line: &'a StatementLine) -> Cells<'a> {
-        let (row, unit) = (&line.row, &self.statement.unit);
+        let row = &line.row;
+        let unit = &self.statement.unit;
         let optional = |cell: &'a Option<String>| cell.as_deref().map(text).unwrap_or_default();
         let cells = Cells {
             time_utc: time(Some(row.time_ms)),

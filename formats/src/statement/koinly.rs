@@ -44,8 +44,8 @@ impl KoinlyLine<'_> {
         };
 
         let amounts = [sent, received, none(), worth].into_iter().flatten();
-        let texts =
-            [self.tag, &self.description, self.transaction_hash].map(|it| text(it).into_owned());
+        let texts = [self.tag, &self.description, self.transaction_hash]
+            .map(|cell| text(cell).into_owned());
         [time(Some(self.time_ms)).into_owned()].into_iter().chain(amounts).chain(texts)
     }
 }

@@ -36,7 +36,9 @@ fn is_move(row: &Row) -> bool {
 /// others. Those whose other side is not in the statement come first.
 fn reduce(mut moves: Vec<&mut Row>) {
     let addresses = BTreeSet::from_iter(moves.iter().map(|row| row.address.clone()));
-    moves.sort_by_key(|row| row.counterparty.as_ref().is_some_and(|it| addresses.contains(it)));
+    moves.sort_by_key(|row| {
+        row.counterparty.as_ref().is_some_and(|other| addresses.contains(other))
+    });
 
     let mut rest: SignedAmount = moves.iter().map(|row| row.amount).sum();
     for row in moves {

@@ -78,8 +78,8 @@ impl PeriodInput<'_> {
             return Ok((Period::month_in(month, &zone)?, zone));
         }
 
-        let from_ms = self.from.map(|text| span(text, &zone)).transpose()?.map(|it| it.from_ms);
-        let until_ms = self.to.map(|text| span(text, &zone)).transpose()?.map(|it| it.until_ms);
+        let from_ms = self.from.map(|text| span(text, &zone)).transpose()?.map(|span| span.from_ms);
+        let until_ms = self.to.map(|text| span(text, &zone)).transpose()?.map(|span| span.until_ms);
         Ok((Period::new(from_ms, until_ms)?, zone))
     }
 }

@@ -200,7 +200,7 @@ impl AccountStatement {
     /// Returns the period's last instant. For an open end, that is the last block in the books.
     #[must_use]
     pub fn closing_ms(&self) -> Option<u64> {
-        self.period.last_ms().or_else(|| self.progress.as_ref().map(|it| it.block_ms))
+        self.period.last_ms().or_else(|| self.progress.as_ref().map(|progress| progress.block_ms))
     }
 
     /// Returns the number of rows in the period.

@@ -49,7 +49,7 @@ impl<'a> StatementTally<'a> {
             self.tallies
                 .push(ChainTally { chain: Some(row.chain.clone()), ..ChainTally::default() });
         }
-        let Some(tally) = self.tallies.iter_mut().find(|it| is_own(it)) else { return };
+        let Some(tally) = self.tallies.iter_mut().find(|tally| is_own(tally)) else { return };
         if row.kind == RowKind::Unexplained && row.wallet_id() == wallet {
             let sum = tally.unexplained.entry(row.address.clone()).or_default();
             *sum = sum.saturating_add(row.amount);

@@ -3,7 +3,12 @@
 use std::sync::Arc;
 
 use base64::prelude::*;
+use quorate_formats::address_book::{
+    entry::{EntryFields, read_address, select_list},
+    import::read_entries,
+};
 use quorate_policy::{
+    chain::Chain,
     document::{
         PolicyHash,
         address_book::{
@@ -20,15 +25,11 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    internal, proposals, refuse,
-    sign_in::{self, Answer},
+    display, internal, proposals, refuse,
+    sign_in::Answer,
     visit::{Outcome, Visit, json},
 };
 use crate::http::{Problem, hexadecimal, input};
-use quorate_formats::address_book::{
-    entry::{EntryFields, read_address, select_list},
-    import::read_entries,
-};
 
 /// Maximum size of an imported file, in bytes. In base64 it fills the body of a call.
 pub(super) const MAX_FILE: usize = 1536 << 10;
@@ -47,25 +48,33 @@ pub(super) struct NewEntry {
     tag: String,
 }
 
-/// Opens proposals for the entries that a list lacks. Returns their ids, and the number of entries
-/// that the list has already.
+struct Proposed {
+    ids: Vec<PolicyHash>,
+    /// The number of entries that the list has already.
+    already_listed: usize,
+}
+
+/// Opens proposals for the entries that a list lacks.
 async fn propose(
     visit: &Visit,
     list: ListId,
     entries: Vec<AddressListEntry>,
-) -> Result<(Vec<PolicyHash>, usize), Problem> {
+) -> Result<Proposed, Problem> {
     let draft = visit.calls.draft_additions(list, entries).await?;
     let mut ids = Vec::new();
     for addition in draft.additions {
         let text = String::from_utf8(addition.render()).map_err(internal)?;
-        ids.push(proposals::open(visit, text).await.map_err(|problem| match ids.len() {
-            0 => problem,
-            _ => problem.hint(
-                "the first entries were proposed; once they are signed, import the file again",
-            ),
-        })?);
+        match proposals::open(visit, text).await {
+            Ok(id) => ids.push(id),
+            Err(problem) if ids.is_empty() => return Err(problem),
+            Err(problem) => {
+                let hint =
+                    "the first entries were proposed; once they are signed, import the file again";
+                return Err(problem.hint(hint));
+            }
+        }
     }
-    Ok((ids, draft.listed.len()))
+    Ok(Proposed { ids, already_listed: draft.listed.len() })
 }
 
 pub(super) async fn add(visit: Visit, new: NewEntry) -> Outcome {
@@ -73,8 +82,8 @@ pub(super) async fn add(visit: Visit, new: NewEntry) -> Outcome {
     let list = select_list(visit.document(), list)?;
     let entry =
         EntryFields { address, label, chain, assets, tag }.resolve(visit.document(), list)?;
-    let (ids, _) = propose(&visit, list.id.clone(), vec![entry]).await?;
-    let id = ids.first().ok_or_else(|| {
+    let proposed = propose(&visit, list.id.clone(), vec![entry]).await?;
+    let id = proposed.ids.first().ok_or_else(|| {
         refuse(FailureCode::Conflict, "the list has this entry already", "search for its address")
             .field("address")
     })?;
@@ -105,13 +114,15 @@ pub(super) async fn import(visit: Visit, upload: Upload) -> Outcome {
         Ok((list.id.clone(), import.map_err(|error| bad_file(error.to_string()))?))
     };
     let (list, import) = visit.calls.run_address_work(read).await??;
-    let (t, total) = (visit.guest.t, import.entries.len());
-    let (_, listed) = propose(&visit, list, import.entries).await?;
+    let total = import.entries.len();
+    let listed = propose(&visit, list, import.entries).await?.already_listed;
+
     let mut notes = Vec::from_iter(import.notes.iter().take(MAX_NOTES).map(ToString::to_string));
     if let Some(more @ 1..) = import.notes.len().checked_sub(MAX_NOTES) {
         notes.push(format!("and {more} more"));
     }
-    let message = t.fill("addresses.imported", &[&total, &total.saturating_sub(listed), &listed]);
+    let message =
+        visit.guest.t.fill("addresses.imported", &[&total, &total.saturating_sub(listed), &listed]);
     Ok(json(&json!({"message": message, "notes": notes.join("\n")})))
 }
 
@@ -128,27 +139,27 @@ pub(super) struct Target {
 
 /// Drafts a removal, and the statement that signs it.
 pub(super) async fn draft_removal(visit: Visit, target: Target) -> Outcome {
-    let (list, me) = (select_list(visit.document(), &target.list)?, &visit.me);
+    let list = select_list(visit.document(), &target.list)?;
+    let me = &visit.me;
     let common = visit.calls.statement_header(&me.person, &me.credential)?;
     let header = Header::new(visit.document(), list.id.clone(), common.issued_ms);
     let mut removal = Removal { header, additions: [].into(), recipients: [].into() };
     if target.addition.is_empty() {
         // The chain need not be the list's: an inactive entry can be removed too.
-        let chain = quorate_policy::chain::Chain::parse(&target.chain);
-        let chain = chain.map_err(|error| Problem::malformed("chain", error.to_string()))?;
+        let chain = Chain::parse(&target.chain).map_err(Problem::invalid("chain"))?;
         let tag = Some(target.tag.as_str()).filter(|tag| !tag.is_empty());
         let recipient = Recipient::new(chain, read_address(&target.address)?, tag);
-        let recipient = recipient.map_err(|it| Problem::malformed("address", it.to_string()))?;
-        removal.recipients.insert(recipient);
+        removal.recipients.insert(recipient.map_err(Problem::invalid("address"))?);
     } else {
         let id = hexadecimal::array("addition", &target.addition)?;
         removal.additions.insert(RecordId::from_bytes(id));
     }
+
     let record = AddressRecord::Removal(removal.with_nonce(common.nonce));
     Ok(json(&json!({
         "removal": String::from_utf8_lossy(&record.render()),
         "text": String::from_utf8_lossy(&Statement::Policy(record.consent(common)).render()),
-        "credential_id": me.passkey.credential_id().map(hex::encode),
+        "credential_id": me.credential_id(),
     })))
 }
 
@@ -162,18 +173,19 @@ pub(super) struct SignedRemoval {
 }
 
 pub(super) async fn remove(visit: Visit, given: SignedRemoval) -> Outcome {
-    let (t, assertion) = (visit.guest.t, given.answer.assertion()?);
+    let t = visit.guest.t;
+    let assertion = given.answer.assertion()?;
     if RecordKind::of(given.removal.as_bytes()) != Some(RecordKind::Removal) {
         return Err(Problem::malformed("removal", "the document is not a removal"));
     }
     let signed = SignedStatement::with_assertion(given.text.into_bytes(), &assertion);
-    let signed = signed.map_err(|error| Problem::malformed("text", error.to_string()))?;
-    let verified = visit.me.passkey.verify(&signed_hash(signed.body()), &assertion);
-    verified.map_err(|error| sign_in::not_verified(&error))?;
+    let signed = signed.map_err(Problem::invalid("text"))?;
+    visit.me.verify(&signed_hash(signed.body()), &assertion)?;
+
     let signatures = vec![signed.encode().into()];
     let request = v1::InstallPolicy { document: given.removal.into(), signatures };
     let nodes = visit.calls.submit_address_record(request).await?.nodes;
     let lacking = nodes.iter().filter(|node| node.failure.is_some());
-    let lacking = t.list(lacking.map(|node| t.one("nodes.node", node.index)));
+    let lacking = display::nodes(t, lacking.map(|node| node.index));
     Ok(json(&json!({"message": t.say("done.removed"), "lacking": lacking})))
 }

@@ -50,30 +50,34 @@ pub(super) fn request_ids(field: &str, texts: &[String]) -> Result<Vec<RequestId
 }
 
 pub(super) async fn draft_texts(visit: Visit, draft: DraftRequest) -> Outcome {
-    let (calls, me) = (&visit.calls, &visit.me);
+    let calls = &visit.calls;
+    let me = &visit.me;
     let ids = request_ids("requests", &draft.requests)?.into_iter();
     let texts = ids.map(|id| calls.vote_text(id, &me.person, &me.credential, Decision::Approve));
     let texts = try_join_all(texts).await?;
-    Ok(json(&json!({"texts": texts, "credential_id": me.passkey.credential_id().map(hex::encode)})))
+    Ok(json(&json!({"texts": texts, "credential_id": me.credential_id()})))
 }
 
 /// Submits each approval on its own. One that fails does not stop the others.
 pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
-    let (me, t, assertion) = (&visit.me, visit.guest.t, given.answer.assertion()?);
+    let me = &visit.me;
+    let t = visit.guest.t;
+    let assertion = given.answer.assertion()?;
     let bodies = given.texts.into_iter().map(String::into_bytes).collect();
     let batch = sign_batch(bodies, &assertion).map_err(|error| {
         Problem::malformed("texts", format!("expected 2 to {MAX_BATCH} approvals: {error}"))
     })?;
 
-    let is_mine =
-        |one: &SignedStatement| one.person() == me.person && one.credential() == me.credential;
+    let is_mine = |signed: &SignedStatement| {
+        signed.person() == me.person && signed.credential() == me.credential
+    };
     if !batch.iter().all(is_mine) {
         return Err(Problem::malformed("texts", "a statement's signer is not the signed-in user"));
     }
-    let challenge = batch.first().and_then(challenge_of).ok_or(AssertionError::Challenge);
-    challenge
-        .and_then(|challenge| me.passkey.verify(&challenge, &assertion))
-        .map_err(|error| sign_in::not_verified(&error))?;
+    let Some(challenge) = batch.first().and_then(challenge_of) else {
+        return Err(sign_in::not_verified(&AssertionError::Challenge));
+    };
+    me.verify(&challenge, &assertion)?;
 
     let mut failures = Vec::new();
     for signed in &batch {

@@ -12,6 +12,7 @@ use super::{
     display::{self, Mark, Time, Tone},
     rounded::Rounded,
     text::Text,
+    transfer_status::TransactionLink,
     visit::Visit,
 };
 
@@ -40,7 +41,9 @@ impl BooksSource {
             t,
             watcher: status.watcher.clone(),
             reconciled: chains.filter_map(|chain| chain.reconciled_ms).min().map(Time::at),
-            unreconciled: unreconciled.map(|it| display::network_named(&it.chain)).collect(),
+            unreconciled: unreconciled
+                .map(|progress| display::network_named(&progress.chain))
+                .collect(),
             silent_since: silent_since(status),
         }
     }
@@ -66,6 +69,11 @@ pub(super) fn format(
         || Rounded::new(&visit.guest.t.one("value.base_units", amount)),
         |asset| style(visit.document(), asset, amount),
     )
+}
+
+pub(super) fn transaction(visit: &Visit, row: &Row) -> Option<TransactionLink> {
+    let chain = asset(&row.chain, &row.asset).map(|(chain, _)| chain);
+    Some(TransactionLink::new(visit, chain, row.transaction_hash.as_deref()?))
 }
 
 pub(super) fn kind(t: Text, kind: RowKind) -> &'static str {

@@ -1,7 +1,5 @@
 //! Describes a policy and its proposed changes, in the reader's language and in whole coins.
 
-use std::collections::BTreeSet;
-
 use quorate_coordinator_engine::clock;
 use quorate_policy::{
     amount::Amount,
@@ -13,7 +11,7 @@ use quorate_policy::{
 };
 
 use super::{
-    display::{self, Fact, Mark, Tone},
+    display::{self, Fact, Mark, Tone, only},
     text::Text,
     visit::Visit,
 };
@@ -46,7 +44,8 @@ pub(super) struct Field {
 impl Changes {
     /// Compares a document with the policy in force.
     pub(super) fn new(visit: &Visit, new: &Document) -> Self {
-        let (t, old) = (visit.guest.t, visit.document());
+        let t = visit.guest.t;
+        let old = visit.document();
         let comparison = compare(old, new);
         let loosens = comparison.change == Change::Loosen;
         let cautions = cautions(Some(old), new, Some(visit.api().cluster_file()));
@@ -58,7 +57,11 @@ impl Changes {
                 Tone::Good.says(t.say("change.tightens"))
             },
             loosens,
-            list: comparison.differences.iter().map(|one| entry(t, old, new, one)).collect(),
+            list: comparison
+                .differences
+                .iter()
+                .map(|difference| entry(t, old, new, difference))
+                .collect(),
             codes: codes.collect(),
             warnings: warnings(visit, new, &cautions),
             reasons: comparison.reasons,
@@ -68,39 +71,51 @@ impl Changes {
 
 /// Returns warnings about changes that look harmless in the list of differences.
 fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
-    let (t, suspended) = (visit.guest.t, visit.calls.suspended());
-    let reinstated = cautions.reinstated.iter().map(|record| {
-        match suspended.iter().find(|one| one.record.as_ref() == record.as_bytes()) {
-            Some(one) => t.fill("change.reinstates", &[&one.person, &one.credential, &one.by]),
-            None => t.say("change.reinstates_unknown").to_owned(),
-        }
-    });
-    let quota_holders = cautions.several_keepers_change.then(|| t.say("change.keepers").to_owned());
-    let from_ms = new.not_before_ms();
-    let late = (from_ms > clock::now_ms()).then(|| t.one("change.not_before", format_utc(from_ms)));
-    let budgets = cautions.fresh_budgets.iter().map(|id| t.one("change.fresh_budget", id));
-    let majority = cautions.accepts_majority.then(|| t.say("change.majority").to_owned());
-    reinstated.chain(quota_holders).chain(majority).chain(budgets).chain(late).collect()
+    let t = visit.guest.t;
+    let suspensions = visit.calls.suspended();
+    let mut warnings = Vec::new();
+    for record in &cautions.reinstated {
+        warnings.push(
+            match suspensions.iter().find(|known| known.record.as_ref() == record.as_bytes()) {
+                Some(known) => {
+                    t.fill("change.reinstates", &[&known.person, &known.credential, &known.by])
+                }
+                None => t.say("change.reinstates_unknown").to_owned(),
+            },
+        );
+    }
+    if cautions.several_keepers_change {
+        warnings.push(t.say("change.keepers").to_owned());
+    }
+    if cautions.accepts_majority {
+        warnings.push(t.say("change.majority").to_owned());
+    }
+    warnings.extend(cautions.fresh_budgets.iter().map(|id| t.one("change.fresh_budget", id)));
+    if new.not_before_ms() > clock::now_ms() {
+        warnings.push(t.one("change.not_before", format_utc(new.not_before_ms())));
+    }
+    warnings
 }
 
 fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> Entry {
-    let [was, is] = [old, new].map(|side| Wording::new(t, old, side, difference));
+    let [old_wording, new_wording] = [old, new].map(|side| Wording::new(t, old, side, difference));
     let fields = difference.fields.iter().map(|field| {
         let key = field.key;
-        let (removed, added) = (field.removed(), field.added());
+        let removed = field.removed();
+        let added = field.added();
         let (before, value) = match difference.action {
-            Action::Added => (None, is.values(key, &field.after)),
-            Action::Removed => (None, was.values(key, &field.before)),
+            Action::Added => (None, new_wording.values(key, &field.after)),
+            Action::Removed => (None, old_wording.values(key, &field.before)),
             // Unchanged list items are omitted, so that the change stands out.
             Action::Changed => match (removed.is_empty(), added.is_empty()) {
-                (true, true) => (None, is.values(key, &field.after)),
+                (true, true) => (None, new_wording.values(key, &field.after)),
                 (true, false) if !field.before.is_empty() => {
-                    (None, t.one("change.also", is.values(key, &added)))
+                    (None, t.one("change.also", new_wording.values(key, &added)))
                 }
                 (false, true) if !field.after.is_empty() => {
-                    (None, t.one("change.no_longer", was.values(key, &removed)))
+                    (None, t.one("change.no_longer", old_wording.values(key, &removed)))
                 }
-                _ => (Some(was.values(key, &removed)), is.values(key, &added)),
+                _ => (Some(old_wording.values(key, &removed)), new_wording.values(key, &added)),
             },
         };
         Field { name: t.name("key", key), is_key: matches!(key, "key" | "key_id"), before, value }
@@ -135,11 +150,6 @@ pub(super) struct Wording<'d> {
     asset: Option<Asset>,
 }
 
-fn only<T: Ord>(all: impl IntoIterator<Item = T>) -> Option<T> {
-    let mut all = BTreeSet::from_iter(all);
-    all.pop_first().filter(|_| all.is_empty())
-}
-
 impl<'d> Wording<'d> {
     pub(super) fn new(
         t: Text,
@@ -149,23 +159,20 @@ impl<'d> Wording<'d> {
     ) -> Self {
         let mut wallets = document.wallets().values();
         let rule = document.rules().iter().find(|rule| rule.id.as_str() == entry.name);
-        let (chain, asset) = match (entry.part, rule.map(|rule| &rule.matches)) {
-            ("rule", Some(matches)) => {
-                let own = wallets.filter(|wallet| {
-                    matches.wallets.as_ref().is_none_or(|all| all.contains(&wallet.id))
-                });
-                (
-                    only(own.map(|wallet| wallet.chain)),
-                    only(matches.assets.iter().flatten().copied()),
-                )
-            }
-            ("wallet", _) => (
-                wallets.find(|wallet| wallet.id.as_str() == entry.name).map(|wallet| wallet.chain),
-                Some(Asset::Native),
-            ),
-            _ => (None, None),
-        };
-        Self { t, in_force, chain, asset }
+        let mut wording = Self { t, in_force, chain: None, asset: None };
+        if entry.part == "wallet" {
+            let wallet = wallets.find(|wallet| wallet.id.as_str() == entry.name);
+            wording.chain = wallet.map(|wallet| wallet.chain);
+            wording.asset = Some(Asset::Native);
+        } else if entry.part == "rule"
+            && let Some(rule) = rule
+        {
+            let named = rule.matches.wallets.as_ref();
+            let matched = wallets.filter(|wallet| named.is_none_or(|ids| ids.contains(&wallet.id)));
+            wording.chain = only(matched.map(|wallet| wallet.chain));
+            wording.asset = only(rule.matches.assets.iter().flatten().copied());
+        }
+        wording
     }
 
     /// Formats values, one per line.
@@ -225,13 +232,16 @@ impl<'d> Wording<'d> {
 
     fn limit(&self, limit: &Limit) -> String {
         let t = self.t;
-        let count =
-            limit.count.map(|count| match (t.count("value.payments", count), limit.asset) {
-                (count, Some(asset)) => t.fill("value.of", &[&count, &self.asset(asset)]),
-                (count, None) => count,
+        let mut bounds = Vec::from_iter(limit.max.map(|max| self.amount(limit.asset, max)));
+        if let Some(count) = limit.count {
+            let payments = t.count("value.payments", count);
+            bounds.push(match limit.asset {
+                Some(asset) => t.fill("value.of", &[&payments, &self.asset(asset)]),
+                None => payments,
             });
-        let most =
-            t.list(limit.max.map(|max| self.amount(limit.asset, max)).into_iter().chain(count));
+        }
+
+        let most = t.list(bounds);
         let scope = t.name("scope", limit.scope.as_str());
         match limit.window {
             Some(window) => t.fill("value.limit_in", &[&most, &scope, &display::period(t, window)]),

@@ -72,6 +72,7 @@ pub(super) struct Mark {
     pub(super) text: String,
 }
 
+/// A name with its value: a line of a list, or an option of a form.
 pub(super) struct Fact {
     pub(super) name: String,
     pub(super) value: String,
@@ -151,11 +152,26 @@ pub(super) fn requirement(t: Text, asked: &Requirement) -> String {
 }
 
 pub(super) fn clause(t: Text, clause: &Clause) -> String {
-    let people = t.list(clause.quorum.iter().map(|asked| requirement(t, asked)));
-    match clause.delay.as_ms() {
-        0 => people,
-        _ => t.fill("value.then_wait", &[&people, &period(t, clause.delay)]),
+    with_delay(t, t.list(clause.quorum.iter().map(|asked| requirement(t, asked))), clause.delay)
+}
+
+/// Appends the delay, if there is one, to the signatures that a change needs.
+pub(super) fn with_delay(t: Text, signatures: String, delay: Period) -> String {
+    match delay.as_ms() {
+        0 => signatures,
+        _ => t.fill("value.then_wait", &[&signatures, &period(t, delay)]),
     }
+}
+
+/// Lists nodes by their numbers.
+pub(super) fn nodes(t: Text, numbers: impl IntoIterator<Item: Display>) -> String {
+    t.list(numbers.into_iter().map(|number| t.one("nodes.node", number)))
+}
+
+/// Returns the only distinct value, if there is exactly one.
+pub(super) fn only<T: Ord>(values: impl IntoIterator<Item = T>) -> Option<T> {
+    let mut values = BTreeSet::from_iter(values);
+    if values.len() == 1 { values.pop_first() } else { None }
 }
 
 pub(super) fn candidates(t: Text, people: &[String]) -> String {
@@ -221,19 +237,19 @@ pub(super) fn totals<'p>(
     let mut sums = BTreeMap::new();
     for payment in payments {
         let Some(chain) = payment.chain else { continue };
-        for transfer in payment.transfers.iter().filter(|one| is_payment(one.kind)) {
+        for transfer in payment.transfers.iter().filter(|transfer| is_payment(transfer.kind)) {
             let sum = sums.entry((chain, transfer.asset)).or_insert(Amount::ZERO);
             *sum = sum.saturating_add(transfer.amount);
         }
     }
-    let mut uses = BTreeMap::<String, usize>::new();
-    for (chain, held) in sums.keys() {
-        let count = uses.entry(asset(document, *chain, *held)).or_default();
-        *count = count.saturating_add(1);
+
+    let mut networks_by_symbol = BTreeMap::<String, Vec<Chain>>::new();
+    for &(chain, paid) in sums.keys() {
+        networks_by_symbol.entry(asset(document, chain, paid)).or_default().push(chain);
     }
-    let format = |((chain, held), sum)| {
-        let amount = format_amount(document, chain, held, sum);
-        match uses.get(&asset(document, chain, held)) {
+    let format = |((chain, paid), sum)| {
+        let amount = format_amount(document, chain, paid, sum);
+        match networks_by_symbol.get(&asset(document, chain, paid)).map(Vec::len) {
             Some(1) => amount,
             _ => format!("{amount} ({})", network(chain)),
         }
@@ -249,11 +265,18 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    pub(super) fn unknown(t: Text) -> Self {
+    fn unknown(t: Text) -> Self {
         Self { amount: t.say("payment.unknown").to_owned(), recipient: String::new() }
     }
 
-    pub(super) fn of(t: Text, document: &Document, labels: &Labels<'_>, payment: &Payment) -> Self {
+    /// `payment` is `None` for a request that is not indexed yet.
+    pub(super) fn of(
+        t: Text,
+        document: &Document,
+        labels: &Labels<'_>,
+        payment: Option<&Payment>,
+    ) -> Self {
+        let Some(payment) = payment else { return Self::unknown(t) };
         Self::of_transfers(t, document, labels, payment.chain, &payment.transfers)
     }
 
@@ -275,8 +298,8 @@ impl Summary {
         }
 
         let amounts = sums.into_iter().map(|((kind, asset), sum)| {
-            let (amount, what) =
-                (format_amount(document, chain, asset, sum), t.name("kind", kind.as_str()));
+            let amount = format_amount(document, chain, asset, sum);
+            let what = t.name("kind", kind.as_str());
             if is_payment(kind) {
                 amount
             } else if sum.is_zero() {
@@ -288,13 +311,14 @@ impl Summary {
             }
         });
 
-        let recipient = match BTreeSet::from_iter(transfers.iter().map(|one| one.to)).len() {
-            _ if is_opaque(chain) => String::new(),
-            1 => labels
-                .of(chain, first.asset, first.to)
-                .map_or_else(|| first.to.to_string(), str::to_owned),
-            count => t.one("payment.recipients", count),
-        };
+        let recipient =
+            match BTreeSet::from_iter(transfers.iter().map(|transfer| transfer.to)).len() {
+                _ if is_opaque(chain) => String::new(),
+                1 => labels
+                    .of(chain, first.asset, first.to)
+                    .map_or_else(|| first.to.to_string(), str::to_owned),
+                count => t.one("payment.recipients", count),
+            };
         Self { amount: t.list(amounts), recipient }
     }
 

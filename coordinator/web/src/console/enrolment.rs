@@ -10,12 +10,11 @@ use quorate_policy::{
     id::{CredentialId, PersonId},
     passkey::{Passkey, PasskeyError},
 };
-use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    proposals, refuse, run_blocking,
+    forbid, proposals, run_blocking,
     text::Text,
     visit::{Guest, Outcome, Visit, json},
 };
@@ -34,19 +33,19 @@ struct Page {
     person: String,
 }
 
-fn person(text: &str) -> Result<PersonId, Problem> {
-    PersonId::parse(text).map_err(|error| Problem::malformed("person", error.to_string()))
+fn parse_person(text: &str) -> Result<PersonId, Problem> {
+    PersonId::parse(text).map_err(Problem::invalid("person"))
 }
 
 pub(super) fn show(guest: &Guest) -> Outcome {
     let named = Query::parse(guest.uri.query())?.text("person");
-    named.as_deref().map(person).transpose()?;
+    named.as_deref().map(parse_person).transpose()?;
     guest.show(guest.t.say("enrol.title"), &Page { t: guest.t, person: named.unwrap_or_default() })
 }
 
-pub(super) fn may_invite(document: &Document, host: &str, person: &PersonId) -> bool {
+pub(super) fn may_invite(document: &Document, inviter: &str, person: &PersonId) -> bool {
     document.people().contains_key(person)
-        && (host == person.as_str() || proposals::governs(document, host))
+        && (inviter == person.as_str() || proposals::governs(document, inviter))
 }
 
 fn purpose(person: &PersonId) -> String {
@@ -60,19 +59,18 @@ pub(super) struct Invitee {
 }
 
 pub(super) async fn invite(visit: Visit, invitee: Invitee) -> Outcome {
-    let (console, me, person) = (&visit.guest.console, &visit.me, person(&invitee.person)?);
+    let console = &visit.guest.console;
+    let me = &visit.me;
+    let person = parse_person(&invitee.person)?;
     if !may_invite(visit.document(), &me.person, &person) {
         let message = "the policy has no such person, or you may invite only yourself";
-        return Err(refuse(FailureCode::NotAuthorised, message, "ask somebody who signs policies")
-            .field("person"));
+        return Err(forbid(message, "ask somebody who signs policies").field("person"));
     }
     visit.api().check_loosening_possible()?;
-    let host = format!("{}/{}", me.person, me.credential);
-    let ticket = console.tickets.issue(
-        &purpose(&person),
-        &host,
-        clock::now_ms().saturating_add(INVITATION_MS),
-    )?;
+
+    let inviter = format!("{}/{}", me.person, me.credential);
+    let expires_ms = clock::now_ms().saturating_add(INVITATION_MS);
+    let ticket = console.tickets.issue(&purpose(&person), &inviter, expires_ms)?;
     // Browsers do not send a fragment, so no proxy logs it.
     let link = format!("{}/console/enrol?person={person}#{ticket}", console.site.origin.as_str());
     Ok(json(&json!({"link": link})))
@@ -80,27 +78,24 @@ pub(super) async fn invite(visit: Visit, invitee: Invitee) -> Outcome {
 
 /// Verifies an invitation and returns its issuer. An invitation is valid only as long as the
 /// passkey with which it was issued.
-fn host<'i>(guest: &Guest, person: &PersonId, invitation: &'i str) -> Result<&'i str, Problem> {
+fn inviter<'i>(guest: &Guest, person: &PersonId, invitation: &'i str) -> Result<&'i str, Problem> {
     let policy = guest.api().active_policy()?;
-    let document = policy.document();
     let content = guest.console.tickets.open(&purpose(person), invitation, clock::now_ms());
-    let content = content.filter(|_| !guest.console.sessions.is_redeemed(invitation));
-    match content.and_then(|content| content.split_once('/')) {
-        Some((host, credential))
-            if document.credential(host, credential).is_some()
-                && may_invite(document, host, person) =>
-        {
-            // A new passkey is a loosening. Refuse it before the invitation is used up.
-            guest.api().check_loosening_possible()?;
-            Ok(host)
-        }
-        _ => Err(ended()),
+    let (inviter, credential) = content.and_then(|text| text.split_once('/')).ok_or_else(ended)?;
+    if guest.console.sessions.is_redeemed(invitation)
+        || policy.document().credential(inviter, credential).is_none()
+        || !may_invite(policy.document(), inviter, person)
+    {
+        return Err(ended());
     }
+    // A new passkey is a loosening. Refuse it before the invitation is used up.
+    guest.api().check_loosening_possible()?;
+    Ok(inviter)
 }
 
 fn ended() -> Problem {
     let message = "the invitation has expired, has been used, or is for somebody else";
-    refuse(FailureCode::NotAuthorised, message, "ask for a new link").field("invitation")
+    forbid(message, "ask for a new link").field("invitation")
 }
 
 #[derive(Deserialize)]
@@ -111,12 +106,12 @@ pub(super) struct Invitation {
 }
 
 pub(super) async fn check(guest: Guest, shown: Invitation) -> Outcome {
-    host(&guest, &person(&shown.person)?, &shown.invitation)?;
+    inviter(&guest, &parse_person(&shown.person)?, &shown.invitation)?;
     Ok(json(&json!({})))
 }
 
 fn unusable(error: &PasskeyError) -> Problem {
-    Problem::malformed(error.field(), error.to_string())
+    Problem::malformed(error.field(), error)
 }
 
 fn passkey(guest: &Guest, key: &Hex) -> Result<Passkey, Problem> {
@@ -137,36 +132,42 @@ pub(super) struct Enrolment {
 }
 
 pub(super) async fn enrol(guest: Guest, new: Enrolment) -> Outcome {
-    let named = |name: &str| {
-        CredentialId::parse(name).map_err(|error| Problem::malformed("name", error.to_string()))
-    };
-    let (person, mut name) = (person(&new.person)?, named(&new.name)?);
+    let parse_name = |name: &str| CredentialId::parse(name).map_err(Problem::invalid("name"));
+    let person = parse_person(&new.person)?;
+    let mut name = parse_name(&new.name)?;
     let passkey =
         passkey(&guest, &new.key)?.with_synced(new.synced).with_credential_id(&new.credential_id.0);
     let key = CredentialKey::from(&passkey.map_err(|error| unusable(&error))?);
 
     if let Some(invitation) = &new.invitation {
-        let host = host(&guest, &person, invitation)?;
+        let inviter = inviter(&guest, &person, invitation)?;
         let policy = guest.api().active_policy()?;
         // The passkey already exists, so pick a free name instead of starting over.
         for number in 2_u32.. {
             if policy.document().enrolled(person.as_str(), name.as_str()).is_none() {
                 break;
             }
-            name = named(&format!("{}-{number}", new.name))?;
+            name = parse_name(&format!("{}-{number}", new.name))?;
         }
 
         if !guest.console.sessions.redeem(invitation, INVITATION_MS, clock::now_ms()) {
             return Err(ended());
         }
-        let (api, entry) = (guest.api().clone(), (person.clone(), name.clone(), key.clone()));
-        let text = run_blocking(move || {
-            let (person, name, key) = &entry;
-            draft::with_credential(&proposals::successor(&api)?, person, name, key)
-                .map_err(|error| Problem::malformed("key", error.to_string()))
-        })
-        .await??;
-        guest.api().open_unsigned_proposal(text, host.to_owned(), Some(person.to_string())).await?;
+        let drafted = run_blocking({
+            let api = guest.api().clone();
+            let person = person.clone();
+            let name = name.clone();
+            let key = key.clone();
+            move || {
+                draft::with_credential(&proposals::successor(&api)?, &person, &name, &key)
+                    .map_err(Problem::invalid("key"))
+            }
+        });
+        let text = drafted.await??;
+        guest
+            .api()
+            .open_unsigned_proposal(text, inviter.to_owned(), Some(person.to_string()))
+            .await?;
     }
 
     let entry = format!(
@@ -186,11 +187,11 @@ pub(super) async fn state(guest: Guest, asked: PublicKey) -> Outcome {
     let material = |passkey: &Passkey| CredentialKey::from(passkey).material();
     let wanted = material(&passkey(&guest, &asked.key)?);
     let policy = guest.api().active_policy();
-    let counts = policy.is_ok_and(|policy| {
+    let is_enrolled = policy.is_ok_and(|policy| {
         let document = policy.document();
         let mut all =
             document.people().keys().flat_map(|person| document.passkeys(person.as_str()));
         all.any(|(_, passkey)| material(&passkey) == wanted)
     });
-    Ok(json(&json!({"state": if counts { "enrolled" } else { "waiting" }})))
+    Ok(json(&json!({"state": if is_enrolled { "enrolled" } else { "waiting" }})))
 }

@@ -7,25 +7,24 @@ use std::{io, sync::Arc};
 use axum::body::Body;
 use futures_util::{StreamExt as _, stream};
 use quorate_audit::export::inert;
-use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::store::search::{MAX_LIMIT, Payment, Search, Transfer};
+use quorate_formats::{
+    spreadsheet::{heading, records, text},
+    statement::decimal,
+};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
-    document::{
-        Document,
-        units::format::{format_amount, network_unit},
-    },
-    labels::Labels,
+    document::{Document, units::format::network_unit},
     time::format_utc,
 };
-use quorate_proto::v1;
 
 use super::{
     display,
-    filter::{Direction, FieldError, Filter},
+    filter::{Direction, Filter},
+    form::FieldError,
     internal,
-    outgoing::{self, Destination, OutgoingPayment},
+    outgoing::{self, OutgoingPayment},
     search_text,
     text::Text,
     transfer_status,
@@ -35,45 +34,31 @@ use crate::{
     export::{CSV, file},
     http::Problem,
 };
-use quorate_formats::spreadsheet::{heading, records, text};
 
-const COLUMNS: [&str; 35] = [
-    "request",
-    "created",
-    "updated",
-    "state",
-    "wallet",
-    "chain",
-    "kind",
-    "amount",
-    "unit",
-    "base_units",
-    "asset",
-    "recipient",
-    "label",
-    "initiator",
-    "idempotency_key",
-    "note",
-    "approvers",
-    "versions",
-    "transaction_hashes",
-    "conflicts_with",
-    "status",
-    "network",
-    "transfer_state",
-    "vouched_by",
-    "transaction_hash",
-    "explorer_url",
-    "block",
-    "fee",
-    "fee_unit",
-    "fee_base_units",
-    "category",
-    "sender_wallet",
-    "sender",
-    "amount_received",
-    "received_base_units",
-];
+/// Defines the names of the columns and a row's cells from one list.
+macro_rules! columns {
+    ($($name:ident)*) => {
+        const COLUMNS: [&str; [$(stringify!($name)),*].len()] = [$(stringify!($name)),*];
+
+        #[derive(Clone, Default)]
+        struct Cells {
+            $($name: String),*
+        }
+
+        impl Cells {
+            fn in_order(self) -> Row {
+                [$(self.$name),*]
+            }
+        }
+    };
+}
+
+columns! {
+    request created updated state wallet chain kind amount unit base_units asset recipient label
+    initiator idempotency_key note approvers versions transaction_hashes conflicts_with status network
+    transfer_state vouched_by transaction_hash explorer_url block fee fee_unit fee_base_units category
+    sender_wallet sender amount_received received_base_units
+}
 
 type Row = [String; COLUMNS.len()];
 
@@ -100,6 +85,7 @@ async fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Resu
     if !search_text::widen(&visit, &mut search).await? {
         return Err(Problem::malformed("text", visit.guest.t.say("payments.too_many")));
     }
+
     let turn = visit.guest.console.exports.take(visit.me.person.clone())?;
     let mut export = Export { visit, format, search: Some(search), first: true, _turn: turn };
     // Fetch the first page now, so that an invalid search is reported before the headers are sent.
@@ -117,6 +103,7 @@ struct Export {
     format: Format,
     /// The search for the next page; `None` at the end.
     search: Option<Search>,
+    /// Whether no row has been written yet.
     first: bool,
     _turn: Arc<()>,
 }
@@ -148,140 +135,107 @@ fn in_units(
     asset: Asset,
     amount: Amount,
 ) -> (String, String) {
-    let both = chain.and_then(|chain| {
-        let (name, _) = network_unit(document, chain, asset)?;
-        let words = format_amount(document, chain, asset, amount);
-        Some((words.split(' ').next()?.replace(',', ""), name.to_owned()))
-    });
-    both.unwrap_or_default()
+    match chain.and_then(|chain| network_unit(document, chain, asset)) {
+        Some((symbol, decimals)) => {
+            (decimal(&amount.to_string(), decimals.into()), symbol.to_owned())
+        }
+        None => Default::default(),
+    }
 }
 
-/// Returns the columns from `status` to `fee_base_units`.
-fn chain_columns(
-    visit: &Visit,
-    payment: &Payment,
-    transfer: Option<&v1::TransferStatus>,
-) -> [String; 10] {
-    let hash = transfer_status::transaction(visit, payment, transfer);
-    let (hash, explorer_url) =
-        hash.map(|it| (it.hash, it.url.unwrap_or_default())).unwrap_or_default();
-    let paid_fee = transfer.and_then(transfer_status::paid_fee);
-    let fee = paid_fee.map(|fee| in_units(visit.document(), payment.chain, Asset::Native, fee));
-    let (fee, fee_unit) = fee.unwrap_or_default();
-    [
-        transfer_status::mark(Text::english(), payment.state, transfer).text,
-        payment.chain.map(display::network).unwrap_or_default(),
-        transfer.map(|it| it.state.clone()).unwrap_or_default(),
-        transfer.map(|it| it.vouched_by.clone()).unwrap_or_default(),
-        hash,
-        explorer_url,
-        spaced(transfer.and_then(transfer_status::block).into_iter()),
-        fee,
-        fee_unit,
-        spaced(paid_fee.into_iter()),
-    ]
-}
-
-/// Returns the columns from `category` on.
-fn route_columns(
-    document: &Document,
-    outgoing: &OutgoingPayment,
-    destination: Option<&Destination>,
-) -> [String; 5] {
-    let payment = &outgoing.payment;
-    let received = outgoing.received.as_ref().and_then(|it| Amount::parse(&it.amount).ok());
-    let whole = received.zip(payment.transfers.first());
-    let whole = whole.map(|(amount, it)| in_units(document, payment.chain, it.asset, amount).0);
-    [
-        destination.map(|it| it.kind.to_string()).unwrap_or_default(),
-        outgoing.sender_wallet.clone(),
-        spaced(outgoing.sender.into_iter()),
-        whole.unwrap_or_default(),
-        spaced(received.into_iter()),
-    ]
-}
-
+/// Returns a row for each transfer of each payment, and one for a payment that does not decode.
 fn rows(visit: &Visit, payments: &[OutgoingPayment]) -> Vec<Row> {
-    let document = visit.document();
-    let labels = Labels::new(document).with_address_book(clock::now_ms());
-
+    let labels = visit.labels();
     let mut rows = Vec::new();
     for outgoing in payments {
         let payment = &outgoing.payment;
-        let moved = |transfer: &Transfer| {
+        let common = payment_cells(visit, outgoing);
+        if payment.transfers.is_empty() {
+            rows.push(common.in_order());
+            continue;
+        }
+
+        for (transfer, destination) in payment.transfers.iter().zip(&outgoing.destinations) {
             let Transfer { kind, asset, to, amount, .. } = *transfer;
-            if payment.chain.is_some_and(display::is_opaque) {
-                let mut columns = <[String; 7]>::default();
-                columns[0] = kind.to_string();
-                return columns;
+            let mut cells = common.clone();
+            cells.kind = kind.to_string();
+            cells.category = spaced(destination.iter().map(|destination| destination.kind));
+            if !payment.chain.is_some_and(display::is_opaque) {
+                (cells.amount, cells.unit) =
+                    in_units(visit.document(), payment.chain, asset, amount);
+                cells.base_units = amount.to_string();
+                cells.asset = asset.to_string();
+                cells.recipient = to.to_string();
+                cells.label = spaced(payment.chain.and_then(|chain| labels.of(chain, asset, to)));
             }
-
-            let (whole, unit) = in_units(document, payment.chain, asset, amount);
-            let label =
-                payment.chain.and_then(|chain| labels.of(chain, asset, to)).unwrap_or_default();
-            [
-                kind.to_string(),
-                whole,
-                unit,
-                amount.to_string(),
-                asset.to_string(),
-                to.to_string(),
-                label.to_owned(),
-            ]
-        };
-
-        let versions = spaced(payment.versions.iter().map(|one| one.id));
-        let (hashes, conflicts) = (hashes(payment), spaced(payment.conflicts_with.iter()));
-        let on_chain = chain_columns(visit, payment, outgoing.transfer.as_ref());
-        let undecoded = payment.transfers.is_empty().then(Default::default);
-        for (at, [kind, whole, unit, amount, asset, to, label]) in
-            payment.transfers.iter().map(moved).chain(undecoded).enumerate()
-        {
-            let columns = [
-                payment.id.to_string(),
-                format_utc(payment.created_ms),
-                format_utc(payment.updated_ms),
-                payment.state.to_string(),
-                payment.wallet.clone(),
-                payment.chain.map(|chain| chain.to_string()).unwrap_or_default(),
-                kind,
-                whole,
-                unit,
-                amount,
-                asset,
-                to,
-                label,
-                payment.initiator.clone(),
-                payment.idempotency_key.clone(),
-                payment.note.clone(),
-                payment.approvers.join(" "),
-                versions.clone(),
-                hashes.clone(),
-                conflicts.clone(),
-            ];
-
-            let destination = outgoing.destinations.get(at).and_then(Option::as_ref);
-            let route = route_columns(document, outgoing, destination);
-            let mut cells = columns.into_iter().chain(on_chain.iter().cloned()).chain(route);
-            rows.push(std::array::from_fn(|_| cells.next().unwrap_or_default()));
+            rows.push(cells.in_order());
         }
     }
-
     rows
+}
+
+/// Returns the cells that all rows of a payment share.
+fn payment_cells(visit: &Visit, outgoing: &OutgoingPayment) -> Cells {
+    let payment = &outgoing.payment;
+    let transfer = outgoing.transfer.as_ref();
+    let in_units = |asset, amount| in_units(visit.document(), payment.chain, asset, amount);
+    let mut cells = Cells {
+        request: payment.id.to_string(),
+        created: format_utc(payment.created_ms),
+        updated: format_utc(payment.updated_ms),
+        state: payment.state.to_string(),
+        wallet: payment.wallet.clone(),
+        chain: spaced(payment.chain),
+        initiator: payment.initiator.clone(),
+        idempotency_key: payment.idempotency_key.clone(),
+        note: payment.note.clone(),
+        approvers: spaced(&payment.approvers),
+        versions: spaced(payment.versions.iter().map(|version| version.id)),
+        transaction_hashes: hashes(payment),
+        conflicts_with: spaced(&payment.conflicts_with),
+        status: transfer_status::mark(Text::english(), payment.state, transfer).text,
+        network: payment.chain.map(display::network).unwrap_or_default(),
+        sender_wallet: outgoing.sender_wallet.clone(),
+        sender: spaced(outgoing.sender),
+        ..Cells::default()
+    };
+
+    if let Some(link) = transfer_status::transaction(visit, payment, transfer) {
+        cells.transaction_hash = link.hash;
+        cells.explorer_url = link.url.unwrap_or_default();
+    }
+    if let Some(transfer) = transfer {
+        cells.transfer_state.clone_from(&transfer.state);
+        cells.vouched_by.clone_from(&transfer.vouched_by);
+        cells.block = spaced(transfer_status::block(transfer));
+        if let Some(fee) = transfer_status::paid_fee(transfer) {
+            (cells.fee, cells.fee_unit) = in_units(Asset::Native, fee);
+            cells.fee_base_units = fee.to_string();
+        }
+    }
+    if let Some(received) = &outgoing.received
+        && let Ok(amount) = Amount::parse(&received.amount)
+    {
+        cells.received_base_units = amount.to_string();
+        if let Some(first) = payment.transfers.first() {
+            (cells.amount_received, _) = in_units(first.asset, amount);
+        }
+    }
+    cells
 }
 
 /// Lists the transaction hashes in the order of the versions; empty if no version has one.
 fn hashes(payment: &Payment) -> String {
-    let hashes = payment.versions.iter().map(|one| one.transaction_hash.as_deref());
+    let hashes = payment.versions.iter().map(|version| version.transaction_hash.as_deref());
     if hashes.clone().all(|hash| hash.is_none()) {
         return String::new();
     }
     spaced(hashes.map(|hash| hash.unwrap_or("none")))
 }
 
-/// Joins a list into one cell.
-fn spaced(items: impl Iterator<Item: ToString>) -> String {
-    Vec::from_iter(items.map(|item| item.to_string())).join(" ")
+/// Joins a list, or an optional value, into one cell.
+fn spaced(items: impl IntoIterator<Item: ToString>) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(" ")
 }
 
 fn csv_rows(rows: &[Row], _first: bool) -> io::Result<Vec<u8>> {

@@ -23,10 +23,9 @@ fn has_amount(row: &Row, search: &Search) -> bool {
         && search.max_amount.is_none_or(|most| amount <= most)
 }
 
-/// Returns the indexed conditions of a search, and the assets and amounts of which its text demands
-/// one. Returns `None` if no row can match: rows have no request state, reference or note.
-fn conditions(search: &Search) -> Option<(RowFilter, Vec<&Search>)> {
-    let mut filter = RowFilter {
+/// Returns the conditions of a search that the index of the books can apply, apart from its text.
+fn row_filter(search: &Search) -> RowFilter {
+    RowFilter {
         wallet: search.wallet.clone(),
         asset: search.asset.map(|asset| asset.to_string()),
         kinds: vec![RowKind::Deposit, RowKind::Held],
@@ -34,26 +33,11 @@ fn conditions(search: &Search) -> Option<(RowFilter, Vec<&Search>)> {
         to_ms: search.until_ms,
         transaction_hash: None,
         address: search.recipient.map(|address| address.to_string()),
-    };
-
-    let mut amounts = Vec::new();
-    if let Some(text) = &search.text {
-        if let Ok(address) | Err(SpellingError::Case(address)) = Address::read(text) {
-            if search.recipient.is_some_and(|recipient| recipient != address) {
-                return None;
-            }
-            filter.address = Some(address.to_string());
-        } else if HASH_LENGTHS.contains(&text.len())
-            && text.bytes().all(|it| it.is_ascii_alphanumeric())
-        {
-            filter.transaction_hash = Some(text.clone());
-        } else {
-            amounts.extend(search.alternatives.iter().filter(|it| it.asset.is_some()));
-            amounts.first()?;
-        }
     }
+}
 
-    search.state.is_none().then_some((filter, amounts))
+fn is_transaction_hash(text: &str) -> bool {
+    HASH_LENGTHS.contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
 
 /// Returns the matching rows below a position. It reads at most [`MAX_ROWS`] rows.
@@ -63,20 +47,48 @@ pub(super) async fn search<T>(
     after: Option<ListPosition>,
     present: impl Fn(Row) -> T,
 ) -> Result<ListPage<T>, Problem> {
-    let Some((filter, amounts)) = conditions(search) else {
-        return Ok(ListPage::empty());
-    };
+    // Rows have no request state, reference or note.
+    let mut page = ListPage::empty();
+    if search.state.is_some() {
+        return Ok(page);
+    }
+    let mut filter = row_filter(search);
+    // The assets and amounts that the text may stand for. A row must have one of them.
+    let mut amounts = Vec::new();
+    if let Some(text) = &search.text {
+        if let Ok(address) | Err(SpellingError::Case(address)) = Address::read(text) {
+            if search.recipient.is_some_and(|recipient| recipient != address) {
+                return Ok(page);
+            }
+            filter.address = Some(address.to_string());
+        } else if is_transaction_hash(text) {
+            filter.transaction_hash = Some(text.clone());
+        } else {
+            amounts.extend(search.alternatives.iter().filter(|meaning| meaning.asset.is_some()));
+            if amounts.is_empty() {
+                return Ok(page);
+            }
+        }
+    }
+
     // Chains and amounts have no index, so their rows are picked from a longer list.
     let is_scan = search.chain.is_some() || !amounts.is_empty();
     let limit = if is_scan { MAX_ROWS } else { search.limit };
     let cursor = after.map(|position| position.among_rows().to_string());
     let found = visit.calls.book_rows(filter, cursor, limit).await?;
-    let next = found.rows.last().filter(|_| found.next.is_some()).map(|last| last.position.into());
-    let matches = |ListedRow { row, .. }: &ListedRow| {
-        has_amount(row, search)
-            && (amounts.is_empty() || amounts.iter().any(|it| has_amount(row, it)))
-    };
-    let entries =
-        found.rows.into_iter().filter(matches).map(|it| (it.position.into(), present(it.row)));
-    Ok(ListPage { entries: entries.collect(), next, is_partial: is_scan && next.is_some() })
+    if found.next.is_some()
+        && let Some(last) = found.rows.last()
+    {
+        page.next = Some(last.position.into());
+        page.is_partial = is_scan;
+    }
+
+    for ListedRow { row, position, .. } in found.rows {
+        let fits_text =
+            amounts.is_empty() || amounts.iter().any(|meaning| has_amount(&row, meaning));
+        if fits_text && has_amount(&row, search) {
+            page.entries.push((position.into(), present(row)));
+        }
+    }
+    Ok(page)
 }

@@ -5,7 +5,6 @@ use axum::{
     http::{StatusCode, header},
     response::IntoResponse as _,
 };
-use quorate_policy::id::GroupId;
 use quorate_proto::v1;
 use sha2::{Digest as _, Sha256};
 
@@ -108,9 +107,11 @@ impl Guest {
         title: &str,
         content: askama::Result<String>,
     ) -> Outcome {
-        let (content, live) = (content.map_err(internal)?, status.is_success());
+        let content = content.map_err(internal)?;
+        let live = status.is_success();
         let layout = Layout { t: self.t, title, assets: &assets::FOLDER, frame, live, content };
         let html = layout.render().map_err(internal)?;
+
         let tag = format!("\"{:.32}\"", hex::encode(Sha256::digest(&html)));
         if live && self.header(header::IF_NONE_MATCH).ends_with(&tag) {
             return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
@@ -164,29 +165,5 @@ impl Visit {
             waiting: requests.saturating_add(quorums),
             freeze: self.calls.freeze_state(),
         }
-    }
-
-    /// Returns whether a request lacks an approval that this person can give with the session's
-    /// passkey.
-    pub(super) fn is_asked(&self, status: &v1::RequestStatus) -> bool {
-        let mut groups = self.groups_missing_me(status);
-        groups.any(|group| group.parse().is_ok_and(|group| self.passkey_counts_in(&group)))
-    }
-
-    /// Returns the groups in which a request lacks this person's approval, with any credential.
-    pub(super) fn groups_missing_me<'a>(
-        &'a self,
-        status: &'a v1::RequestStatus,
-    ) -> impl Iterator<Item = &'a str> {
-        let groups = status.needs.iter().flat_map(|needs| &needs.groups);
-        groups
-            .filter(|need| need.candidates.contains(&self.me.person))
-            .map(|need| need.group.as_str())
-    }
-
-    /// Returns whether a group's options accept the session's passkey.
-    pub(super) fn passkey_counts_in(&self, group: &GroupId) -> bool {
-        let options = self.document().group_options(group);
-        options.may_count(&(&self.me.passkey).into())
     }
 }

@@ -79,14 +79,15 @@ impl OutgoingPayment {
 /// The addresses of the policy's wallets.
 struct OwnAddresses<'v> {
     visit: &'v Visit,
+    /// Each wallet's main address.
     main: Vec<(&'v Wallet, Address)>,
 }
 
 /// Returns whether a transfer pays this owner, on Solana also through its token account.
 pub(super) fn pays(transfer: &Transfer, owner: Address) -> bool {
-    let accounts = token_address(transfer.asset).into_iter();
+    let mints = token_address(transfer.asset).into_iter();
     transfer.to == owner
-        || accounts.flat_map(|mint| token_accounts(owner, mint)).any(|it| it == transfer.to)
+        || mints.flat_map(|mint| token_accounts(owner, mint)).any(|account| account == transfer.to)
 }
 
 /// Returns whether a wallet's transactions can spend from all of its addresses at once.
@@ -96,14 +97,20 @@ pub(super) fn pools_coins(wallet: &Wallet) -> bool {
 
 impl<'v> OwnAddresses<'v> {
     fn new(visit: &'v Visit, chains: &BTreeSet<Chain>) -> Self {
-        let wallets = visit.document().wallets().values().filter(|it| chains.contains(&it.chain));
-        let main = wallets.filter_map(|it| Some((it, visit.calls.wallet_address(it, &it.path)?)));
+        let wallets =
+            visit.document().wallets().values().filter(|wallet| chains.contains(&wallet.chain));
+        let main = wallets
+            .filter_map(|wallet| Some((wallet, visit.calls.wallet_address(wallet, &wallet.path)?)));
         Self { visit, main: main.collect() }
     }
 
-    fn of(&self, wallet: &Wallet, child: Option<u32>) -> Option<Address> {
+    fn address(&self, wallet: &Wallet, child: Option<u32>) -> Option<Address> {
         let Some(child) = child else {
-            return self.main.iter().find(|(it, _)| it.id == wallet.id).map(|(_, main)| *main);
+            return self
+                .main
+                .iter()
+                .find(|(owner, _)| owner.id == wallet.id)
+                .map(|(_, main)| *main);
         };
         let path = children_of(self.visit.document(), &wallet.id)?.path_of(child)?;
         self.visit.calls.wallet_address(wallet, &path)
@@ -117,7 +124,7 @@ impl<'v> OwnAddresses<'v> {
         selector: WalletSelector<'_>,
         transfer: &Transfer,
     ) -> Destination {
-        let is_paid = |child| self.of(wallet, child).is_some_and(|own| pays(transfer, own));
+        let is_paid = |child| self.address(wallet, child).is_some_and(|own| pays(transfer, own));
         let from_child = selector.child.is_some();
         if let Some(child) = selector.to_child.filter(|child| is_paid(Some(*child))) {
             let is_gas = !from_child && transfer.asset == Asset::Native && !pools_coins(wallet);
@@ -129,8 +136,8 @@ impl<'v> OwnAddresses<'v> {
             let has_children = children_of(self.visit.document(), &wallet.id).is_some();
             (Some(wallet), from_child || (has_children && pools_coins(wallet)))
         } else {
-            let mut others = self.main.iter().filter(|(it, _)| it.chain == wallet.chain);
-            (others.find(|(_, main)| *main == transfer.to).map(|(it, _)| *it), from_child)
+            let mut others = self.main.iter().filter(|(other, _)| other.chain == wallet.chain);
+            (others.find(|(_, main)| *main == transfer.to).map(|(other, _)| *other), from_child)
         };
 
         let kind = match recipient {
@@ -138,25 +145,28 @@ impl<'v> OwnAddresses<'v> {
             Some(_) => RowKind::Internal,
             None => RowKind::Withdrawal,
         };
-        Destination { kind, wallet: recipient.map(|it| it.id.to_string()) }
+        Destination { kind, wallet: recipient.map(|recipient| recipient.id.to_string()) }
     }
 
+    /// Fills in a payment's sender and destinations.
     fn complete(&self, outgoing: &mut OutgoingPayment, selector: &str) {
         let payment = &outgoing.payment;
         let wallet = display::wallet(self.visit.document(), &payment.wallet);
-        let wallet = wallet.filter(|it| Some(it.chain) == payment.chain);
-        let known = wallet.zip(WalletSelector::parse(selector).ok());
-        let destination = |transfer: &Transfer| {
-            let is_payment = display::is_payment(transfer.kind) && !transfer.is_empty();
-            let (wallet, selector) = known.filter(|_| is_payment)?;
-            Some(self.destination(wallet, selector, transfer))
+        let wallet = wallet.filter(|wallet| Some(wallet.chain) == payment.chain);
+        let (Some(wallet), Ok(selector)) = (wallet, WalletSelector::parse(selector)) else {
+            outgoing.destinations.resize_with(payment.transfers.len(), || None);
+            return;
         };
-        outgoing.destinations = payment.transfers.iter().map(destination).collect();
-        if let Some((wallet, selector)) = known {
-            outgoing.sender_wallet = WalletSelector { to_child: None, ..selector }.to_string();
-            if selector.child.is_some() || !pools_coins(wallet) {
-                outgoing.sender = self.of(wallet, selector.child);
-            }
+
+        for transfer in &payment.transfers {
+            let is_payment = display::is_payment(transfer.kind) && !transfer.is_empty();
+            outgoing
+                .destinations
+                .push(is_payment.then(|| self.destination(wallet, selector, transfer)));
+        }
+        outgoing.sender_wallet = WalletSelector { to_child: None, ..selector }.to_string();
+        if selector.child.is_some() || !pools_coins(wallet) {
+            outgoing.sender = self.address(wallet, selector.child);
         }
     }
 }
@@ -164,12 +174,12 @@ impl<'v> OwnAddresses<'v> {
 /// Returns the selector of a raw request. The index has only the wallet's id.
 async fn raw_selector(visit: &Visit, payment: &Payment) -> Result<String, Problem> {
     let wallet = display::wallet(visit.document(), &payment.wallet);
-    if wallet.and_then(|it| children_of(visit.document(), &it.id)).is_none() {
+    if wallet.and_then(|wallet| children_of(visit.document(), &wallet.id)).is_none() {
         return Ok(payment.wallet.clone());
     }
     let record = visit.calls.record(payment.id).await?;
     let signed = SignedIntent::decode(&record.status.signed_intent);
-    Ok(signed.map_or_else(|_| payment.wallet.clone(), |it| it.intent().wallet.clone()))
+    Ok(signed.map_or_else(|_| payment.wallet.clone(), |signed| signed.intent().wallet.clone()))
 }
 
 /// Returns one item for each payment, in their order.

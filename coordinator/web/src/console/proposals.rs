@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    internal, quorum, refuse, run_blocking,
+    forbid, internal, quorum, refuse, run_blocking,
     visit::{EmptyBody, Outcome, Visit, json},
 };
 use crate::{export::file, http::Problem};
@@ -23,24 +23,17 @@ use crate::{export::file, http::Problem};
 /// Returns whether a person belongs to a group that signs policies.
 pub(super) fn governs(document: &Document, person: &str) -> bool {
     let authority = document.authority();
-    let mut asked = authority.tighten.quorum.iter().chain(&authority.loosen.quorum);
-    document.voter(person).is_some_and(|voter| asked.any(|one| voter.groups().contains(&one.group)))
-}
-
-pub(super) fn may_propose(visit: &Visit) -> bool {
-    let (document, me) = (visit.document(), &visit.me);
-    let authority = document.authority();
-    governs(document, &me.person)
-        && (me.is_admitted(document, &authority.tighten)
-            || me.is_admitted(document, &authority.loosen))
+    let mut required = authority.tighten.quorum.iter().chain(&authority.loosen.quorum);
+    document
+        .voter(person)
+        .is_some_and(|voter| required.any(|asked| voter.groups().contains(&asked.group)))
 }
 
 fn check_governs(visit: &Visit) -> Result<(), Problem> {
-    if may_propose(visit) {
+    if visit.may_propose() {
         return Ok(());
     }
-    Err(refuse(
-        FailureCode::NotAuthorised,
+    Err(forbid(
         "you are in no group that signs policies, or your passkey is suspended",
         "ask somebody who signs policies",
     ))
@@ -55,13 +48,12 @@ pub(super) fn successor(api: &Api) -> Result<String, Problem> {
 async fn check_adds(visit: &Visit, text: String) -> Result<(), Problem> {
     visit.check_not_suspended()?;
     let record = run_blocking(move || AddressRecord::parse(text.as_bytes())).await?;
-    let record = record.map_err(|error| Problem::malformed("document", error.to_string()))?;
+    let record = record.map_err(Problem::invalid("document"))?;
     let list = visit.document().address_lists().get(&record.header().list);
     if list.is_some_and(|list| visit.is_in(&list.add.group)) {
         return Ok(());
     }
-    Err(refuse(
-        FailureCode::NotAuthorised,
+    Err(forbid(
         "you are not in the group that adds to this address list",
         "ask somebody who maintains the list",
     ))
@@ -78,11 +70,7 @@ pub(super) async fn open(visit: &Visit, text: String) -> Result<PolicyHash, Prob
     // proposal slots.
     let author =
         if me.suspended { format!("{}/{}", me.person, me.credential) } else { me.person.clone() };
-    visit.api().open_unsigned_proposal(text, author, None).await.map_err(|failure| {
-        let is_invalid = failure.code() == FailureCode::Malformed;
-        let problem = Problem::from(failure);
-        if is_invalid { problem.field("document") } else { problem }
-    })
+    visit.api().open_unsigned_proposal(text, author, None).await.map_err(Problem::about("document"))
 }
 
 #[derive(Deserialize)]
@@ -100,11 +88,8 @@ pub(super) async fn propose(visit: Visit, upload: Upload) -> Outcome {
 /// loosening.
 pub(super) async fn withdraw(visit: Visit, _: EmptyBody) -> Outcome {
     if visit.calls.policy_state().pending_version == 0 {
-        return Err(refuse(
-            FailureCode::Conflict,
-            "no policy version is pending",
-            "check the policy in force",
-        ));
+        let message = "no policy version is pending";
+        return Err(refuse(FailureCode::Conflict, message, "check the policy in force"));
     }
     let document = successor(visit.api())?;
     propose(visit, Upload { document }).await
@@ -128,8 +113,7 @@ pub(super) async fn draft(visit: Arc<Visit>) -> Outcome {
 
 pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
     if visit.me.suspended {
-        let found = quorum::find(&visit, visit.id()?).await?;
-        found.ok_or_else(unknown)?;
+        quorum::find(&visit, visit.id()?).await?.ok_or_else(unknown)?;
     }
     Ok(as_file(visit.calls.proposal_text(visit.id()?).await?))
 }

@@ -32,16 +32,18 @@ pub(super) struct Quorum {
 impl Quorum {
     /// Builds the view. Returns `None` for a suspended passkey that would not count in this quorum.
     fn new(visit: &Visit, collection: Collection) -> Option<Self> {
-        let (t, me, signers) = (visit.guest.t, &visit.me, &collection.signers);
+        let t = visit.guest.t;
+        let me = &visit.me;
+        let signers = &collection.signers;
         let clause = match signers {
             Signers::Clause(_, clause) if me.is_admitted(visit.document(), clause) => clause,
             Signers::List(_, clause) if !me.suspended => clause,
             _ => return None,
         };
 
-        let groups = collection.progress().into_iter().map(|it| {
-            let progress = t.fill("quorum.progress", &[&it.have, &it.min, &it.group]);
-            Fact::new(progress, display::candidates(t, &it.candidates))
+        let groups = collection.progress().into_iter().map(|need| {
+            let progress = t.fill("quorum.progress", &[&need.have, &need.min, &need.group]);
+            Fact::new(progress, display::candidates(t, &need.candidates))
         });
 
         // A statement signed with a stolen, suspended passkey must not keep its owner from signing.
@@ -61,7 +63,11 @@ impl Quorum {
             longer_wait: (!freezers.is_empty())
                 .then(|| t.one("quorum.longer_wait", t.list(&freezers))),
             subject: hex::encode(collection.id),
-            signed: collection.statements.iter().map(|one| one.person().to_owned()).collect(),
+            signed: collection
+                .statements
+                .iter()
+                .map(|statement| statement.person().to_owned())
+                .collect(),
             asks_me: !has_mine && clause.quorum.iter().any(takes_mine),
             may_discard: !me.suspended && collection.may_discard(&me.person),
             groups: groups.collect(),
@@ -88,7 +94,7 @@ pub(super) async fn lifting(visit: &Visit) -> Result<Option<Quorum>, Problem> {
 /// Lists the changes that wait for this person's signature, as JSON.
 pub(super) async fn list(visit: Arc<Visit>) -> Outcome {
     let mine = open(&visit).await?.into_iter().filter(|quorum| quorum.asks_me);
-    let told = mine.map(|quorum| {
+    let changes = mine.map(|quorum| {
         let (action, invitee) = match quorum.collection.subject {
             Subject::Unfreeze(_) => ("lift", None),
             Subject::Policy { proposal, .. } | Subject::Addition { proposal, .. } => {
@@ -97,7 +103,7 @@ pub(super) async fn list(visit: Arc<Visit>) -> Outcome {
         };
         json!({"action": action, "subject": quorum.subject, "invitee": invitee, "signed": quorum.signed})
     });
-    Ok(json(&told.collect()))
+    Ok(json(&changes.collect()))
 }
 
 /// Downloads one statement in the CLI's format, for a quorum whose other members sign in a

@@ -114,13 +114,13 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
     }
     let signed = SignedIntent::decode(&transfer.signed_intent).map_err(internal)?;
     let noted = Intent { note: draft.note, ..signed.intent().clone() };
-    noted.check().map_err(|error| Problem::malformed("note", error.to_string()))?;
+    noted.check().map_err(Problem::invalid("note"))?;
     Ok(json(&json!({
         "transfer": hex::encode(&transfer.signed_intent),
         "round": transfer.round.to_string(),
         "conflict_key": closing.conflict_key,
         "created_ms": clock::now_ms().to_string(),
-        "credential_id": visit.me.passkey.credential_id().map(hex::encode),
+        "credential_id": visit.me.credential_id(),
     })))
 }
 

@@ -5,6 +5,7 @@
 
 use quorate_policy::{
     chain::{Asset, Chain},
+    digits::group_digits,
     document::{Document, units::format::format_amount},
 };
 use quorate_proto::books::SignedAmount;
@@ -55,22 +56,27 @@ impl Rounded {
     }
 
     fn with_sign(sign: &str, exact: &str) -> Self {
-        let rounded = exact.split_once(' ').and_then(|(number, unit)| Some((round(number)?, unit)));
-        let exact = format!("{sign}{exact}");
-        match rounded {
-            Some(((number, true), unit)) => {
-                Self { text: format!("≈\u{a0}{sign}{number} {unit}"), exact: Some(exact) }
+        let signed = format!("{sign}{exact}");
+        if let Some((number, unit)) = exact.split_once(' ')
+            && let Some(rounded) = round(number)
+        {
+            let text = format!("{sign}{} {unit}", rounded.number);
+            if rounded.is_exact {
+                return Self { text, exact: None };
             }
-            Some(((number, false), unit)) => {
-                Self { text: format!("{sign}{number} {unit}"), exact: None }
-            }
-            None => Self { text: exact, exact: None },
+            return Self { text: format!("≈\u{a0}{text}"), exact: Some(signed) };
         }
+        Self { text: signed, exact: None }
     }
 }
 
-/// Rounds a number with a fraction half up. Also returns whether its value has changed.
-fn round(number: &str) -> Option<(String, bool)> {
+struct RoundedNumber {
+    number: String,
+    is_exact: bool,
+}
+
+/// Rounds a number with a fraction half up.
+fn round(number: &str) -> Option<RoundedNumber> {
     let (whole, fraction) = number.split_once('.')?;
     let whole = whole.replace(',', "");
     let decimals = match whole.len() {
@@ -78,20 +84,27 @@ fn round(number: &str) -> Option<(String, bool)> {
         ..=3 => DIGITS,
         _ => CENTS,
     };
-    let (kept, rest) = fraction.split_at_checked(decimals).unwrap_or((fraction, ""));
-    let digits = whole.chars().chain(kept.chars()).map(|digit| digit.to_digit(10));
-    let mut digits = digits.collect::<Option<Vec<u32>>>()?;
-    let mut carries = rest.starts_with(['5', '6', '7', '8', '9']);
-    for digit in digits.iter_mut().rev() {
-        let sum = digit.saturating_add(carries.into());
-        (*digit, carries) = if sum > 9 { (0, true) } else { (sum, false) };
+    let (kept, dropped) = fraction.split_at_checked(decimals).unwrap_or((fraction, ""));
+
+    let mut digits = format!("{whole}{kept}");
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
     }
-    let digits = carries.then_some(1).into_iter().chain(digits);
-    let digits = String::from_iter(digits.filter_map(|digit| char::from_digit(digit, 10)));
+    if dropped.starts_with(['5', '6', '7', '8', '9']) {
+        digits = plus_one(&digits);
+    }
+
     let (whole, kept) = digits.split_at_checked(digits.len().checked_sub(kept.len())?)?;
-    let groups = whole.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy);
-    let (whole, kept) = (Vec::from_iter(groups).join(","), kept.trim_end_matches('0'));
-    Some((format!("{whole}.{kept:0<CENTS$}"), !rest.is_empty()))
+    let number = format!("{}.{:0<CENTS$}", group_digits(whole), kept.trim_end_matches('0'));
+    Some(RoundedNumber { number, is_exact: dropped.is_empty() })
+}
+
+/// Adds one to a decimal integer of any length, and keeps its leading zeros.
+fn plus_one(digits: &str) -> String {
+    let mut start = digits.trim_end_matches('9').to_owned();
+    let zeros = "0".repeat(digits.len().saturating_sub(start.len()));
+    let last = start.pop().and_then(|digit| digit.to_digit(10)).unwrap_or(0);
+    format!("{start}{}{zeros}", last.saturating_add(1))
 }
 
 #[cfg(test)]

@@ -54,16 +54,22 @@ async fn recipients(visit: &Visit, text: &str) -> Result<Vec<Address>, Problem> 
     let has_lists = !visit.document().address_lists().is_empty();
     let book =
         if has_lists { visit.calls.address_entries(query).await?.entries } else { Vec::new() };
-    let book = book.iter().map(|it| (&it.entry.label, it.entry.recipient.address));
+    let book = book.iter().map(|listed| (&listed.entry.label, listed.entry.recipient.address));
     let allowed = visit.document().addresses().iter().map(|entry| (&entry.label, entry.to));
     let text = composed(text).to_lowercase();
-    let found = allowed.chain(book).filter_map(|(label, to)| {
+    let mut found = BTreeSet::new();
+    for (label, address) in allowed.chain(book) {
         let label = label.to_lowercase();
-        let has_prefix =
-            || text.len() >= MIN_ADDRESS_PREFIX && to.to_string().to_lowercase().starts_with(&text);
-        (label.contains(&text) || has_prefix()).then(|| (label != text, to))
-    });
-    Ok(BTreeSet::from_iter(found).into_iter().map(|(_, to)| to).collect())
+        let has_prefix = || {
+            text.len() >= MIN_ADDRESS_PREFIX
+                && address.to_string().to_lowercase().starts_with(&text)
+        };
+        if label.contains(&text) || has_prefix() {
+            let is_inexact = label != text;
+            found.insert((is_inexact, address));
+        }
+    }
+    Ok(found.into_iter().map(|(_, address)| address).collect())
 }
 
 /// Returns a search for each asset that the text names, or in which it is an amount.
@@ -76,8 +82,10 @@ fn amounts(document: &Document, text: &str) -> Vec<Search> {
             Some(WrittenAmount::parse_in(text, symbol).ok()?.in_unit(symbol, decimals).ok()?)
         };
         let mut search = Search::default();
-        (search.chain, search.asset) = (Some(chain), Some(asset));
-        (search.min_amount, search.max_amount) = (amount, amount);
+        search.chain = Some(chain);
+        search.asset = Some(asset);
+        search.min_amount = amount;
+        search.max_amount = amount;
         Some(search)
     };
     display::assets(document).into_iter().filter_map(search).collect()

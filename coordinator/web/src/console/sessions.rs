@@ -1,8 +1,8 @@
 //! Console sessions. They are kept in memory only, so users sign in again after a restart.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
 use quorate_policy::{
     document::{Clause, Document},
     passkey::Passkey,
@@ -34,13 +34,19 @@ pub(super) struct Holder {
 impl Holder {
     /// Returns whether the session is still valid. It ends when the passkey is suspended,
     /// reinstated, removed or replaced, or is a suspended one that no quorum needs.
-    pub(super) fn counts(&self, document: &Document) -> bool {
-        let found = document.enrolled(&self.person, &self.credential);
+    pub(super) fn is_valid(&self, document: &Document) -> bool {
+        let enrolled = document.enrolled(&self.person, &self.credential);
+        let is_suspended = document.credential(&self.person, &self.credential).is_none();
         let authority = document.authority();
         let clauses = [&authority.tighten, &authority.loosen, &authority.unfreeze];
-        found.and_then(|(_, key)| key.passkey()).as_ref() == Some(&self.passkey)
-            && document.credential(&self.person, &self.credential).is_none() == self.suspended
+        enrolled.and_then(|(_, key)| key.passkey()).as_ref() == Some(&self.passkey)
+            && is_suspended == self.suspended
             && clauses.iter().any(|clause| self.is_admitted(document, clause))
+    }
+
+    /// Returns the id by which the browser selects the passkey, if the policy has it.
+    pub(super) fn credential_id(&self) -> Option<String> {
+        self.passkey.credential_id().map(hex::encode)
     }
 
     /// Returns false if a suspension keeps the passkey from counting under a clause.
@@ -73,6 +79,7 @@ pub(super) struct Sessions {
     redeemed: Mutex<BTreeMap<Name, u64>>,
 }
 
+/// The hash of a session's token or of a ticket.
 pub(super) type Name = [u8; 32];
 
 pub(super) fn name(token: &str) -> Name {
@@ -86,28 +93,26 @@ pub(super) fn csrf_token(session: &Name) -> String {
     )
 }
 
-fn lock<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
-    table.lock()
-}
-
 impl Sessions {
     /// Marks a ticket with lifetime `life_ms` as used. Returns false if it already was.
     pub(super) fn redeem(&self, ticket: &str, life_ms: u64, now_ms: u64) -> bool {
-        let mut redeemed = lock(&self.redeemed);
+        let mut redeemed = self.redeemed.lock();
         redeemed.retain(|_, until_ms| now_ms <= *until_ms);
         redeemed.insert(name(ticket), now_ms.saturating_add(life_ms)).is_none()
     }
 
     pub(super) fn is_redeemed(&self, ticket: &str) -> bool {
-        lock(&self.redeemed).contains_key(&name(ticket))
+        self.redeemed.lock().contains_key(&name(ticket))
     }
 
     pub(super) fn begin(&self, name: Name, holder: Holder, now_ms: u64) {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         open.retain(|_, session| session.lasts(now_ms));
         let own = open.iter().filter(|(_, session)| session.holder.passkey == holder.passkey);
         let own: Vec<_> = own.map(|(name, session)| (session.began_ms, *name)).collect();
-        if let Some((_, oldest)) = own.iter().min().filter(|_| own.len() >= PER_PASSKEY) {
+        if own.len() >= PER_PASSKEY
+            && let Some((_, oldest)) = own.iter().min()
+        {
             open.remove(oldest);
         }
         open.insert(name, Session { holder, began_ms: now_ms, active_ms: now_ms });
@@ -116,7 +121,7 @@ impl Sessions {
     /// Looks up a session. `active` resets the idle timeout; it is false for a page's background
     /// refresh.
     pub(super) fn find(&self, name: &Name, active: bool, now_ms: u64) -> Option<Holder> {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let session = open.get_mut(name).filter(|session| session.lasts(now_ms))?;
         if active {
             session.active_ms = now_ms;
@@ -125,7 +130,7 @@ impl Sessions {
     }
 
     pub(super) fn end(&self, name: &Name) {
-        lock(&self.open).remove(name);
+        self.open.lock().remove(name);
     }
 }
 

@@ -18,7 +18,7 @@ use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use super::{
-    audit, random, refuse,
+    audit, forbid, random_bytes, refuse,
     sessions::{self, CHALLENGE_MS, Holder},
     text::Text,
     visit::{EmptyBody, Guest, Outcome, Visit, json},
@@ -57,16 +57,24 @@ pub(super) struct Answer {
 impl Answer {
     pub(super) fn assertion(&self) -> Result<Assertion, Problem> {
         Assertion::new(&self.authenticator_data.0, &self.client_data_json.0, &self.signature.0)
-            .map_err(|error| {
-                Problem::malformed(&format!("answer.{}", error.field()), error.to_string())
-            })
+            .map_err(|error| Problem::malformed(&format!("answer.{}", error.field()), error))
+    }
+}
+
+impl Holder {
+    /// Checks that this passkey has signed a challenge.
+    pub(super) fn verify(
+        &self,
+        challenge: &[u8; 32],
+        assertion: &Assertion,
+    ) -> Result<(), Problem> {
+        self.passkey.verify(challenge, assertion).map_err(|error| not_verified(&error))
     }
 }
 
 pub(super) fn not_verified(error: &AssertionError) -> Problem {
     let hint = "use an enrolled passkey, on the console's own address";
-    refuse(FailureCode::NotAuthorised, error.to_string(), hint)
-        .field(&format!("answer.{}", error.field()))
+    forbid(error.to_string(), hint).field(&format!("answer.{}", error.field()))
 }
 
 #[derive(Template)]
@@ -84,7 +92,7 @@ pub(super) fn show(guest: &Guest) -> Outcome {
 
 pub(super) async fn challenge(guest: Guest, _: EmptyBody) -> Outcome {
     let expires_ms = clock::now_ms().saturating_add(CHALLENGE_MS);
-    let ticket = guest.console.tickets.issue(DOMAIN, &hex::encode(random()?), expires_ms)?;
+    let ticket = guest.console.tickets.issue(DOMAIN, &hex::encode(random_bytes()?), expires_ms)?;
     Ok(json(&json!({"ticket": ticket})))
 }
 
@@ -113,7 +121,7 @@ fn holders(document: &Document) -> impl Iterator<Item = Holder> {
             })
         })
     });
-    enrolled.filter(|one| !one.suspended || one.counts(document))
+    enrolled.filter(|holder| !holder.suspended || holder.is_valid(document))
 }
 
 /// Finds the passkey that made an assertion. Credential ids are optional in the policy, so all
@@ -121,19 +129,19 @@ fn holders(document: &Document) -> impl Iterator<Item = Holder> {
 fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holder, Problem> {
     let policy = guest.api().active_policy()?;
     let with_id = |id: Option<&[u8]>| {
-        Vec::from_iter(holders(policy.document()).filter(|one| one.passkey.credential_id() == id))
+        Vec::from_iter(
+            holders(policy.document()).filter(|holder| holder.passkey.credential_id() == id),
+        )
     };
     let named = with_id(Some(&proof.answer.credential_id.0));
     let challenge = Sha256::new_with_prefix(DOMAIN).chain_update(&proof.ticket).finalize().into();
+
     let message = "the policy in force does not have this passkey, or it is suspended";
-    let mut problem = refuse(FailureCode::NotAuthorised, message, "enrol the passkey first")
-        .field("answer.credential_id");
+    let mut problem = forbid(message, "enrol the passkey first").field("answer.credential_id");
     for holder in named.into_iter().chain(with_id(None)) {
-        match holder.passkey.verify(&challenge, assertion) {
+        match holder.verify(&challenge, assertion) {
             Ok(()) => return Ok(holder),
-            Err(error) if holder.passkey.credential_id().is_some() => {
-                problem = not_verified(&error);
-            }
+            Err(refusal) if holder.passkey.credential_id().is_some() => problem = refusal,
             Err(_) => {}
         }
     }
@@ -142,24 +150,24 @@ fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holde
 }
 
 pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
-    let (guest, proof) = (Arc::new(guest), Arc::new(proof));
-    let (console, now_ms) = (&guest.console, clock::now_ms());
+    let guest = Arc::new(guest);
+    let proof = Arc::new(proof);
+    let console = &guest.console;
+    let now_ms = clock::now_ms();
     let spent = |code, message| refuse(code, message, "sign in again").field("ticket");
     if console.tickets.open(DOMAIN, &proof.ticket, now_ms).is_none() {
-        return Err(spent(
-            FailureCode::NotAuthorised,
-            "the challenge has expired, or is not from this coordinator",
-        ));
+        let message = "the challenge has expired, or is not from this coordinator";
+        return Err(spent(FailureCode::NotAuthorised, message));
     }
 
     let assertion = proof.answer.assertion()?;
-    let given = (Arc::clone(&guest), Arc::clone(&proof), assertion.clone());
-    let identified = workers::SIGN_INS.run(move || {
-        let (guest, proof, assertion) = given;
-        identify(&guest, &proof, &assertion)
+    let identified = workers::SIGN_INS.run({
+        let guest = Arc::clone(&guest);
+        let proof = Arc::clone(&proof);
+        let assertion = assertion.clone();
+        move || identify(&guest, &proof, &assertion)
     });
-    let identified = identified.await?;
-    let mut holder = identified.inspect_err(|problem| audit::refused(&guest, problem))?;
+    let mut holder = identified.await?.inspect_err(|problem| audit::refused(&guest, problem))?;
 
     if !console.sessions.redeem(&proof.ticket, CHALLENGE_MS, now_ms) {
         return Err(spent(FailureCode::Replayed, "the challenge has been answered before"));
@@ -179,7 +187,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     );
     audit::session(&guest, "signed-in", &holder);
 
-    let token = Zeroizing::new(hex::encode(random()?));
+    let token = Zeroizing::new(hex::encode(random_bytes()?));
     let session = sessions::name(&token);
     console.sessions.begin(session, holder, now_ms);
     let (name, attributes) = guest.session_cookie();

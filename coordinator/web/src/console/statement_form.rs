@@ -2,67 +2,45 @@
 
 use std::collections::BTreeSet;
 
+use quorate_formats::statement::{Period, ScopeError, StatementScope};
 use quorate_policy::{document::Document, time::format_utc};
 
-use super::{
-    filter::{self, FieldError, Fields},
-    text::Text,
-};
-use crate::http::Problem;
-use quorate_formats::statement::{Period, ScopeError, StatementScope};
+use super::form::{FieldError, Form};
 
 /// `balance` is `WALLET/ASSET`, and `child` the index of a deposit address.
-const FIELDS: [&str; 6] = ["balance", "child", "month", "from", "until", "after"];
+pub(super) const FIELDS: [&str; 6] = ["balance", "child", "month", "from", "until", "after"];
 /// Maximum months offered. Earlier ones can be selected by their dates.
 const MONTHS: usize = 120;
 /// A step that skips no month: 28 days.
 const MONTH_STEP_MS: u64 = 28 * 86_400_000;
 
-pub(super) struct StatementForm(Fields);
+pub(super) fn scope(form: &Form, document: &Document) -> Result<StatementScope, FieldError> {
+    let period = period(form)?;
+    let unknown = || FieldError::new("balance", "fault.choice");
+    let (wallet, asset) = form.get("balance").split_once('/').ok_or_else(unknown)?;
+    let resolve = |wallet: &str| StatementScope::resolve(document, wallet, asset, period);
 
-impl StatementForm {
-    pub(super) fn read(query: Option<&str>) -> Result<Self, Problem> {
-        filter::filled_fields(query, &FIELDS).map(Self)
-    }
+    let whole_wallet = resolve(wallet).map_err(|_| unknown())?;
+    let Some(child) = form.filled("child") else { return Ok(whole_wallet) };
+    resolve(&format!("{wallet}/{child}")).map_err(|_| FieldError::new("child", "fault.child"))
+}
 
-    pub(super) fn get(&self, name: &str) -> &str {
-        self.0.get(name).map_or("", String::as_str)
-    }
-
-    /// Returns the query string of the first page.
-    pub(super) fn query(&self) -> String {
-        filter::first_page_query(&self.0)
-    }
-
-    fn period(&self) -> Result<Period, FieldError> {
-        let [month, from, until] =
-            ["month", "from", "until"].map(|it| self.0.get(it).map(String::as_str));
-        if let Some(month) = month {
-            if from.or(until).is_some() {
-                return Err(FieldError::new("month", "fault.month_and_days"));
-            }
-            return Period::month(month).map_err(|_| FieldError::new("month", "fault.choice"));
+fn period(form: &Form) -> Result<Period, FieldError> {
+    let from = form.filled("from");
+    let until = form.filled("until");
+    if let Some(month) = form.filled("month") {
+        if from.or(until).is_some() {
+            return Err(FieldError::new("month", "fault.month_and_days"));
         }
-        Period::days(from, None).map_err(|_| FieldError::new("from", "fault.date"))?;
-        Period::days(from, until).map_err(|error| match error {
-            ScopeError::EmptyPeriod => FieldError::new("until", "fault.order"),
-            _ => FieldError::new("until", "fault.date"),
-        })
+        return Period::month(month).map_err(|_| FieldError::new("month", "fault.choice"));
     }
 
-    pub(super) fn scope(&self, t: Text, document: &Document) -> Result<StatementScope, Problem> {
-        let read = || {
-            let (period, unknown) = (self.period()?, || FieldError::new("balance", "fault.choice"));
-            let (wallet, asset) = self.get("balance").split_once('/').ok_or_else(unknown)?;
-            let resolve = |wallet: &str| StatementScope::resolve(document, wallet, asset, period);
-            let whole = resolve(wallet).map_err(|_| unknown())?;
-            self.0.get("child").map_or(Ok(whole), |child| {
-                resolve(&format!("{wallet}/{child}"))
-                    .map_err(|_| FieldError::new("child", "fault.child"))
-            })
-        };
-        read().map_err(|fault| fault.problem(t))
-    }
+    // Read alone first, so that an error names the field at fault.
+    Period::days(from, None).map_err(|_| FieldError::new("from", "fault.date"))?;
+    Period::days(from, until).map_err(|error| match error {
+        ScopeError::EmptyPeriod => FieldError::new("until", "fault.order"),
+        _ => FieldError::new("until", "fault.date"),
+    })
 }
 
 /// Returns the months between two times, and the chosen one, newest first.
@@ -72,7 +50,9 @@ pub(super) fn months(from_ms: u64, until_ms: u64, chosen: &str) -> Vec<String> {
     });
     let mut months =
         BTreeSet::from_iter(times.take(MONTHS).map(|ms| format!("{:.7}", format_utc(ms))));
-    months.extend(Period::month(chosen).ok().map(|_| chosen.to_owned()));
+    if Period::month(chosen).is_ok() {
+        months.insert(chosen.to_owned());
+    }
     months.into_iter().rev().collect()
 }
 

@@ -15,8 +15,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    internal, quorum, refuse, rejection, run_blocking,
-    sign_in::{self, Answer},
+    display, internal, quorum, refuse, rejection, run_blocking,
+    sign_in::Answer,
     visit::{Outcome, Visit, json},
 };
 use crate::http::{Problem, hexadecimal, input};
@@ -52,7 +52,8 @@ pub(super) async fn draft_text(visit: Visit, draft: DraftRequest) -> Outcome {
         visit.check_not_suspended()?;
     }
 
-    let (calls, me) = (&visit.calls, &visit.me);
+    let calls = &visit.calls;
+    let me = &visit.me;
     let subject = || hexadecimal::array("subject", &draft.subject);
     let vote = |id, decision| {
         calls.vote_text(RequestId::from_bytes(id), &me.person, &me.credential, decision)
@@ -66,27 +67,20 @@ pub(super) async fn draft_text(visit: Visit, draft: DraftRequest) -> Outcome {
             rejection::with_reason(vote(subject()?, Decision::Reject).await?, &draft.reason)?
         }
         Action::Freeze => rendered(Statement::Freeze(Freeze { common })),
-        Action::Suspend => {
-            let named = draft
-                .subject
-                .split_once('/')
-                .filter(|(holder, id)| visit.document().suspendable(holder, id).is_some());
-            let (holder, id) = named.ok_or_else(|| {
-                Problem::malformed("subject", "the policy has no such credential")
-            })?;
-            rendered(Statement::Suspend(Suspend {
-                common,
-                holder: holder.to_owned(),
-                suspended: id.to_owned(),
-            }))
-        }
+        Action::Suspend => match draft.subject.split_once('/') {
+            Some((holder, id)) if visit.document().suspendable(holder, id).is_some() => {
+                let suspend = Suspend { common, holder: holder.into(), suspended: id.into() };
+                rendered(Statement::Suspend(suspend))
+            }
+            _ => return Err(Problem::malformed("subject", "the policy has no such credential")),
+        },
         Action::Lift | Action::Policy => {
             let quorum = quorum::find(&visit, subject()?).await?.ok_or_else(gone)?;
             rendered(consent(&visit, &quorum.collection, common).await?)
         }
     };
 
-    Ok(json(&json!({"text": text, "credential_id": me.passkey.credential_id().map(hex::encode)})))
+    Ok(json(&json!({"text": text, "credential_id": me.credential_id()})))
 }
 
 /// Builds the statement with which a person consents to a change.
@@ -120,16 +114,15 @@ pub(super) struct Signed {
 }
 
 pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
-    let (me, assertion) = (&visit.me, given.answer.assertion()?);
+    let me = &visit.me;
+    let assertion = given.answer.assertion()?;
     let signed = SignedStatement::with_assertion(given.text.into_bytes(), &assertion);
-    let signed = signed.map_err(|error| Problem::malformed("text", error.to_string()))?;
+    let signed = signed.map_err(Problem::invalid("text"))?;
 
     if signed.person() != me.person || signed.credential() != me.credential {
         return Err(Problem::malformed("text", "the statement's signer is not the signed-in user"));
     }
-    me.passkey
-        .verify(&signed_hash(signed.body()), &assertion)
-        .map_err(|error| sign_in::not_verified(&error))?;
+    me.verify(&signed_hash(signed.body()), &assertion)?;
     if !matches!(
         signed.statement(),
         Statement::Lift(_) | Statement::Policy(_) | Statement::Unfreeze(_)
@@ -138,12 +131,10 @@ pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
     }
 
     let mut lacking = Vec::new();
-    let message = match signed.statement() {
+    let message_key = match signed.statement() {
         Statement::Approval(vote) => {
-            let status = visit
-                .calls
-                .approve(RequestId::from_bytes(vote.request), signed.encode().into())
-                .await?;
+            let id = RequestId::from_bytes(vote.request);
+            let status = visit.calls.approve(id, signed.encode().into()).await?;
             match vote.decision {
                 Decision::Reject => "done.rejected",
                 Decision::Approve if visit.groups_missing_me(&status).next().is_some() => {
@@ -162,7 +153,8 @@ pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
         }
         statement => {
             let mut open = quorum::open(&visit).await?.into_iter();
-            let quorum = open.find(|it| it.collection.is_subject_of(statement)).ok_or_else(gone)?;
+            let quorum =
+                open.find(|quorum| quorum.collection.is_subject_of(statement)).ok_or_else(gone)?;
             if !quorum.asks_me {
                 let message = "you have signed this already, or your passkey counts in no group that signs it";
                 return Err(refuse(FailureCode::Conflict, message, "leave it to the others"));
@@ -174,10 +166,9 @@ pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
     };
 
     let t = visit.guest.t;
-    let mut message = t.say(message).to_owned();
+    let mut message = t.say(message_key).to_owned();
     if !lacking.is_empty() {
-        let nodes = t.list(lacking.iter().map(|index| t.one("nodes.node", index)));
-        message = t.fill("done.lacking", &[&message, &nodes]);
+        message = t.fill("done.lacking", &[&message, &display::nodes(t, lacking)]);
     }
     Ok(json(&json!({"message": message})))
 }

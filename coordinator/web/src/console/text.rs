@@ -22,8 +22,9 @@ fn read(file: &str) -> Sentences {
     let mut sentences = Sentences::new();
     for (name, table) in DeTable::parse_recoverable(file).0.get_ref() {
         for (key, sentence) in table.get_ref().as_table().into_iter().flatten() {
-            let key = format!("{}.{}", name.get_ref(), key.get_ref());
-            sentences.extend(sentence.get_ref().as_str().map(|text| (key, text.to_owned())));
+            if let Some(text) = sentence.get_ref().as_str() {
+                sentences.insert(format!("{}.{}", name.get_ref(), key.get_ref()), text.to_owned());
+            }
         }
     }
     sentences
@@ -41,8 +42,8 @@ impl Text {
     /// Selects the best language for an `Accept-Language` list.
     pub(super) fn choose(preferences: &str) -> Self {
         let primary = |tag: &str| tag.trim().split('-').next().map(str::to_ascii_lowercase);
-        let known = preferences.split(',').filter_map(|draft| {
-            let (tag, weight) = draft.split_once(';').unwrap_or((draft, "q=1"));
+        let known = preferences.split(',').filter_map(|preference| {
+            let (tag, weight) = preference.split_once(';').unwrap_or((preference, "q=1"));
             // Weights have one digit before the point, so they sort as text.
             let weight = weight.trim().strip_prefix("q=")?.trim_end_matches(['0', '.']);
             let text = Self::all().find(|text| primary(text.0) == primary(tag))?;
@@ -67,6 +68,7 @@ impl Text {
         ALL.get(self.0)?.get(key).map(String::as_str)
     }
 
+    /// Translates a string. An unknown key is returned unchanged.
     pub(super) fn say(self, key: &'static str) -> &'static str {
         self.find(key).unwrap_or(key)
     }
@@ -88,6 +90,7 @@ impl Text {
         pieces.collect()
     }
 
+    /// Like [`Self::fill`], for a string with one placeholder.
     pub(super) fn one(self, key: &str, value: impl Display) -> String {
         self.fill(key, &[&value])
     }

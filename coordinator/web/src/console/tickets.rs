@@ -8,7 +8,7 @@ use sha2::Sha256;
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
-use super::{internal, random};
+use super::{internal, random_bytes};
 use crate::http::Problem;
 
 /// Authenticates short texts with a key that lives only as long as the process.
@@ -23,7 +23,7 @@ impl Tickets {
         content: &str,
         expires_ms: u64,
     ) -> Result<String, Problem> {
-        let fresh = Zeroizing::new(random()?);
+        let fresh = Zeroizing::new(random_bytes()?);
         let mac = Hmac::<Sha256>::new_from_slice(self.0.get_or_init(|| fresh).as_slice())
             .map_err(internal)?;
         let seal = mac.chain_update(format!("{purpose}~{content}~{expires_ms}")).finalize();
@@ -34,10 +34,11 @@ impl Tickets {
     /// expired.
     pub(super) fn open<'t>(&self, purpose: &str, ticket: &'t str, now_ms: u64) -> Option<&'t str> {
         let mut parts = ticket.split('~');
-        let (content, expires_ms) = (parts.next()?, parts.next()?.parse().ok()?);
+        let content = parts.next()?;
+        let expires_ms = parts.next()?.parse().ok()?;
         let genuine = self.issue(purpose, content, expires_ms).ok()?;
-        (bool::from(genuine.as_bytes().ct_eq(ticket.as_bytes())) && now_ms < expires_ms)
-            .then_some(content)
+        let is_genuine = bool::from(genuine.as_bytes().ct_eq(ticket.as_bytes()));
+        if is_genuine && now_ms < expires_ms { Some(content) } else { None }
     }
 }
 

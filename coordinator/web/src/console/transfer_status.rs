@@ -58,7 +58,7 @@ pub(super) fn is_unsigned(transfer: &v1::TransferStatus) -> bool {
 }
 
 /// Names the source of a state that describes the chain.
-pub(super) fn source(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
+fn source(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
     match transfer.vouched_by.as_str() {
         "relayer" => Some(t.one("chain.by_relayer", &transfer.reported_by)),
         "observers" => Some(t.say("chain.by_observers").to_owned()),
@@ -73,8 +73,9 @@ pub(super) fn obstacle(t: Text, transfer: &v1::TransferStatus) -> Option<String>
         transfer.state(),
         Some(TransferState::Approved | TransferState::Signed | TransferState::Sent)
     );
-    let report = transfer.report.as_ref().filter(|it| is_open && it.is(ReportOutcome::Blocked))?;
-    Some(t.name("problem", &report.problem).to_owned())
+    let report = transfer.report.as_ref()?;
+    let is_blocked = is_open && report.is(ReportOutcome::Blocked);
+    is_blocked.then(|| t.name("problem", &report.problem).to_owned())
 }
 
 /// Returns the fee that the relayer reports as paid.
@@ -82,7 +83,7 @@ pub(super) fn paid_fee(transfer: &v1::TransferStatus) -> Option<Amount> {
     Amount::parse(&transfer.report_on_transaction()?.fee).ok()
 }
 
-pub(super) fn fee_text(document: &Document, transfer: &v1::TransferStatus) -> Option<String> {
+fn fee_text(document: &Document, transfer: &v1::TransferStatus) -> Option<String> {
     let chain = Chain::parse(&transfer.chain).ok()?;
     Some(format_amount(document, chain, Asset::Native, paid_fee(transfer)?))
 }
@@ -163,7 +164,8 @@ impl Progress {
         };
 
         let step = |(at, step): (usize, TransferState)| {
-            let (is_reached, is_current) = (at <= reached?, at == reached?);
+            let is_reached = at <= reached?;
+            let is_current = at == reached?;
             Some(Step { name: t.name("transfer_state", step.as_str()), is_reached, is_current })
         };
         let report = transfer.report.as_ref().filter(|report| !report.problem.is_empty());
@@ -183,7 +185,8 @@ impl Progress {
                 Fact::new(t.name("unknown_reason", &closing.unknown_reason), &transfer.detail)
             }),
             key_holder: (!closing.key_holder.is_empty()).then(|| hex::encode(&closing.key_holder)),
-            problem: report.map(|it| Fact::new(t.name("problem", &it.problem), &it.detail)),
+            problem: report
+                .map(|report| Fact::new(t.name("problem", &report.problem), &report.detail)),
             next_step: transfer.next_step.clone(),
             facts: facts.into_iter().flatten().collect(),
             retry: (!transfer.retry_id.is_empty()).then(|| hex::encode(&transfer.retry_id)),

@@ -8,14 +8,8 @@ use std::{fmt::Display, time::Duration};
 use quorate_coordinator_engine::clock;
 use quorate_policy::{
     chain::Asset,
-    document::{
-        Effect, Rule,
-        relayer::relayer_of,
-        units::{format::format_amount, written::WrittenAmount},
-    },
-    id::WalletId,
+    document::units::{format::format_amount, written::WrittenAmount},
     intent::Intent,
-    labels::Labels,
     lifetime::lifetime_with_delay,
     pasted::PastedAddress,
     payload::TransferIntent,
@@ -25,7 +19,6 @@ use quorate_policy::{
         initiation::{authorize, transfer_challenge},
         terms,
     },
-    wallet_selector::wallet_id,
 };
 use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
@@ -33,7 +26,7 @@ use serde_json::json;
 
 use super::{
     display, refuse,
-    sign_in::{self, Answer},
+    sign_in::Answer,
     visit::{Outcome, Visit, json},
 };
 use crate::http::{Problem, hexadecimal::Hex, input};
@@ -63,49 +56,15 @@ pub(super) struct Signed {
     answer: Answer,
 }
 
-impl Visit {
-    /// Returns whether the session's passkey may initiate transfers from some wallet.
-    pub(super) fn may_start_transfer(&self) -> bool {
-        let rules = self.initiator_rules();
-        self.document()
-            .wallets()
-            .keys()
-            .any(|wallet| self.is_relayed_under(&rules, wallet.as_str()))
-    }
-
-    /// Returns whether the session's passkey may initiate some transfer or retry from a wallet.
-    pub(super) fn may_initiate(&self, selector: &str) -> bool {
-        self.is_relayed_under(&self.initiator_rules(), wallet_id(selector))
-    }
-
-    /// Returns the allow rules that name the person; none unless a group accepts their passkey.
-    pub(super) fn initiator_rules(&self) -> Vec<&Rule> {
-        let groups = self.document().voter(&self.me.person).map(|me| me.groups());
-        let is_accepted = groups.into_iter().flatten().any(|group| self.passkey_counts_in(group));
-        let names_me = |rule: &Rule| {
-            rule.matches.initiators.iter().flatten().any(|id| id.as_str() == self.me.person)
-        };
-        let rules = self.document().rules().iter();
-        rules.filter(|rule| is_accepted && rule.effect == Effect::Allow && names_me(rule)).collect()
-    }
-
-    /// Returns whether one of the rules applies to a wallet, and the wallet has a relayer.
-    pub(super) fn is_relayed_under(&self, rules: &[&Rule], wallet: &str) -> bool {
-        let mut sets = rules.iter().map(|rule| rule.matches.wallets.as_ref());
-        wallet
-            .parse::<WalletId>()
-            .is_ok_and(|id| sets.any(|set| set.is_none_or(|set| set.contains(&id))))
-            && relayer_of(self.document(), wallet).is_some()
-    }
-}
-
+/// Reports a field of the form. Unlike [`Problem::malformed`], it has no hint for programmers.
 fn invalid(field: &str, why: impl Display) -> Problem {
     refuse(FailureCode::Malformed, why.to_string(), "").field(field)
 }
 
 /// Validates the form, so that no passkey prompt is shown for a malformed transfer.
 pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
-    let (document, created_ms) = (visit.document(), clock::now_ms());
+    let document = visit.document();
+    let created_ms = clock::now_ms();
     let Draft { wallet, amount, recipient, fee_cap, memo, reference, note } = draft;
     WrittenAmount::check_typed(&amount).map_err(|error| invalid("amount", error))?;
     WrittenAmount::check_typed(&fee_cap).map_err(|error| invalid("fee_cap", error))?;
@@ -123,7 +82,8 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
         invalid(field, error)
     })?;
 
-    let (chain, transfer) = (prepared.chain, TransferIntent { memo, ..prepared.transfer });
+    let chain = prepared.chain;
+    let transfer = TransferIntent { memo, ..prepared.transfer };
     let intent = Intent {
         cluster_id: document.cluster_id().to_string(),
         key_id: prepared.key_id,
@@ -137,6 +97,7 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
         note: String::new(),
     };
 
+    // The intent is checked field by field, so that a problem names the field at fault.
     TransferIntent::decode(&intent.raw_tx).map_err(|error| invalid("memo", error))?;
     intent.check().map_err(|error| invalid("reference", error))?;
     let intent = Intent { note, ..intent };
@@ -148,7 +109,6 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
 
     let wallet = display::wallet(document, &intent.wallet);
     let fee_cap = wallet.map(|wallet| terms::fee_cap(wallet, &transfer));
-    let labels = Labels::new(document).with_address_book(created_ms);
     Ok(json(&json!({
         "cluster": intent.cluster_id,
         "key_id": hex::encode(intent.key_id),
@@ -157,23 +117,22 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
         "created_ms": created_ms.to_string(),
         "default_lifetime_ms": lifetime.as_millis().to_string(),
         "network": display::network(chain),
-        "label": labels.of(chain, transfer.asset, transfer.recipient).unwrap_or_default(),
+        "label": visit.labels().of(chain, transfer.asset, transfer.recipient).unwrap_or_default(),
         "fee_cap": fee_cap.map(|cap| format_amount(document, chain, Asset::Native, cap)),
-        "credential_id": visit.me.passkey.credential_id().map(hex::encode),
+        "credential_id": visit.me.credential_id(),
     })))
 }
 
 /// Submits a transfer or a retry.
 pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
-    let (me, assertion) = (&visit.me, given.answer.assertion()?);
-    let intent = Intent::decode(&given.intent.0);
-    let intent = intent.map_err(|error| Problem::malformed("intent", error.to_string()))?;
+    let me = &visit.me;
+    let assertion = given.answer.assertion()?;
+    let intent = Intent::decode(&given.intent.0).map_err(Problem::invalid("intent"))?;
     if intent.initiator != me.person {
         return Err(Problem::malformed("intent", "the initiator is not the signed-in user"));
     }
-    me.passkey
-        .verify(&transfer_challenge(&intent), &assertion)
-        .map_err(|error| sign_in::not_verified(&error))?;
+    me.verify(&transfer_challenge(&intent), &assertion)?;
+
     let signed = authorize(intent, &assertion).ok_or_else(|| {
         Problem::malformed("intent", "the intent is not a valid transfer or retry")
     })?;

@@ -19,14 +19,14 @@ use quorate_coordinator_engine::{
     intake::limit::Account,
 };
 use quorate_policy::{
-    credential::CredentialKey, document::Document, governance::Installed, id::GroupId,
+    credential::CredentialKey, document::Document, governance::Installed, labels::Labels,
 };
 use quorate_proto::v1::FailureCode;
 use serde::{Deserialize, de::DeserializeOwned};
 use subtle::ConstantTimeEq as _;
 
 use super::{
-    Console, refuse,
+    Console, forbid, refuse,
     sessions::{self, Holder},
     text::Text,
 };
@@ -114,23 +114,27 @@ impl Guest {
         }
     }
 
+    /// Returns the session that the cookie names, whether or not it is valid.
+    fn session(&self) -> Option<sessions::Name> {
+        let (name, _) = self.session_cookie();
+        cookie(&self.headers, name).map(sessions::name)
+    }
+
     /// Authenticates the request. Returns `None` without a valid session.
     fn signed_in(self) -> Option<Result<Visit, Problem>> {
-        let session = sessions::name(cookie(&self.headers, self.session_cookie().0)?);
+        let session = self.session()?;
         let active = !self.is_background();
         let me = self.console.sessions.find(&session, active, clock::now_ms())?;
         let policy = self.api().active_policy().ok()?;
-        if !me.counts(policy.document()) {
+        if !me.is_valid(policy.document()) {
             self.console.sessions.end(&session);
             return None;
         }
-        let calls =
-            self.console.site.api.admit(&Caller::client(Account::Session(session), &me.person));
-        Some(
-            calls
-                .map(|calls| Visit { guest: self, session, me, policy, calls })
-                .map_err(Problem::from),
-        )
+
+        Some(match self.api().admit(&Caller::client(Account::Session(session), &me.person)) {
+            Ok(calls) => Ok(Visit { guest: self, session, me, policy, calls }),
+            Err(failure) => Err(failure.into()),
+        })
     }
 
     fn check_origin(&self) -> Result<(), Problem> {
@@ -139,7 +143,7 @@ impl Guest {
             return Ok(());
         }
         let message = "the call does not come from the console's own pages";
-        Err(refuse(FailureCode::NotAuthorised, message, &format!("open {origin}")).field("Origin"))
+        Err(forbid(message, &format!("open {origin}")).field("Origin"))
     }
 
     fn target(&self) -> &str {
@@ -156,6 +160,11 @@ impl Visit {
         self.policy.document()
     }
 
+    /// Returns the labels of addresses in the policy and the address book.
+    pub(super) fn labels(&self) -> Labels<'_> {
+        Labels::new(self.document()).with_address_book(clock::now_ms())
+    }
+
     /// The id in a path such as `/console/requests/{id}`.
     pub(super) fn id(&self) -> Result<[u8; 32], Problem> {
         hexadecimal::array("id", self.guest.uri.path().split('/').nth(3).unwrap_or_default())
@@ -163,16 +172,12 @@ impl Visit {
 
     /// Refuses once the session has ended, so that a long download ends with it.
     pub(super) fn check_session(&self) -> Result<(), Problem> {
-        let (console, policy) = (&self.guest.console, self.api().active_policy()?);
+        let console = &self.guest.console;
+        let policy = self.api().active_policy()?;
         let me = console.sessions.find(&self.session, true, clock::now_ms());
-        if console.site.stopping.is_cancelled()
-            || !me.is_some_and(|me| me.counts(policy.document()))
-        {
-            return Err(refuse(
-                FailureCode::NotAuthorised,
-                "the session has ended",
-                "sign in again",
-            ));
+        let is_valid = me.is_some_and(|me| me.is_valid(policy.document()));
+        if !is_valid || console.site.stopping.is_cancelled() {
+            return Err(forbid("the session has ended", "sign in again"));
         }
         Ok(())
     }
@@ -181,25 +186,17 @@ impl Visit {
         if !self.me.suspended {
             return Ok(());
         }
-        Err(refuse(
-            FailureCode::NotAuthorised,
-            "your passkey is suspended",
-            "reinstate or replace it through a policy change",
-        ))
-    }
-
-    pub(super) fn is_in(&self, group: &GroupId) -> bool {
-        self.document().voter(&self.me.person).is_some_and(|me| me.groups().contains(group))
+        Err(forbid("your passkey is suspended", "reinstate or replace it through a policy change"))
     }
 }
 
 /// Returns the accounts against which the listener counts a call, if it has a valid session.
 pub(super) fn account(console: &Arc<Console>, request: &Request) -> Option<SignedIn> {
     let guest = Guest::new(Arc::clone(console), request);
-    let session = sessions::name(cookie(&guest.headers, guest.session_cookie().0)?);
+    let session = guest.session()?;
     let holder = console.sessions.find(&session, false, clock::now_ms())?;
     let policy = guest.api().active_policy().ok()?;
-    holder.counts(policy.document()).then(|| SignedIn {
+    holder.is_valid(policy.document()).then(|| SignedIn {
         session: Account::Session(session),
         passkey: Account::Passkey(sessions::name(&CredentialKey::from(&holder.passkey).material())),
     })
@@ -293,15 +290,13 @@ where
 
 fn call_for(admits: Admits, act: CallHandler<Visit>) -> Endpoint {
     post(move |State(console): Shared, request: Request| async move {
-        let refused = |field, message| {
-            refuse(FailureCode::NotAuthorised, message, "load the page again").field(field)
-        };
+        let refused = |field, message| forbid(message, "load the page again").field(field);
         let guest = Guest::new(console, &request);
         guest.check_origin()?;
         let visit =
             guest.signed_in().ok_or_else(|| refused("Cookie", "the session has ended"))??;
-        let (due, given) =
-            (sessions::csrf_token(&visit.session), visit.guest.header("x-csrf-token"));
+        let due = sessions::csrf_token(&visit.session);
+        let given = visit.guest.header("x-csrf-token");
         if !bool::from(due.as_bytes().ct_eq(given.as_bytes())) {
             return Err(refused("X-CSRF-Token", "the CSRF token does not belong to this session"));
         }

@@ -24,12 +24,12 @@ impl WorkerPool {
         &'static self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Problem> {
-        let place = self.0.acquire().await.map_err(internal)?;
-        let in_place = move || {
-            let _held = place;
+        let slot = self.0.acquire().await.map_err(internal)?;
+        let in_slot = move || {
+            let _held = slot;
             work()
         };
-        spawn_blocking(in_place).await.map_err(internal)
+        spawn_blocking(in_slot).await.map_err(internal)
     }
 }
 

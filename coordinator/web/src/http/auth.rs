@@ -31,22 +31,24 @@ impl Authenticated {
 
 pub(super) fn authenticate(site: &Site, request: &Request) -> Result<Authenticated, Problem> {
     let connection = request.extensions().get::<Arc<Connection>>().ok_or_else(unauthenticated)?;
-    let found = match request.headers().get(header::AUTHORIZATION) {
+    let authenticated = match request.headers().get(header::AUTHORIZATION) {
         Some(value) => by_token(site, request, value),
         // A browser presents its certificate for calls from any page, so it proves nothing here.
         None if request.headers().contains_key(header::ORIGIN) => Err(unauthenticated()),
         None => by_certificate(connection),
     }?;
-    *connection.account() = found.caller.account;
-    Ok(found)
+    *connection.account.lock() = authenticated.caller.account;
+    Ok(authenticated)
 }
 
 fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authenticated, Problem> {
-    let parts = value.to_str().ok().and_then(|text| text.split_once(' '));
-    let (_, text) = parts
-        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME))
-        .ok_or_else(unauthenticated)?;
-    let token: Token = text.trim_start().parse().map_err(bad_token)?;
+    let token: Token = match value.to_str().ok().and_then(|text| text.split_once(' ')) {
+        Some((scheme, text)) if scheme.eq_ignore_ascii_case(SCHEME) => {
+            text.trim_start().parse().map_err(bad_token)?
+        }
+        _ => return Err(unauthenticated()),
+    };
+
     let call = Call {
         cluster_id: site.api.cluster_file().cluster_id.as_str(),
         method: request.method().as_str(),
@@ -57,6 +59,7 @@ fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authe
     let mut keys = policy.document().initiator_keys(token.name());
     keys.extend(policy.document().guardian_key(token.name()));
     let key = token.verify(&call, &keys, clock::now_ms()).map_err(bad_token)?;
+
     let mut operators = site.api.config().http.iter().flat_map(|http| &http.operators);
     let mut caller = Caller::client(Account::Key(key), token.name());
     if operators.any(|name| name == token.name()) {

@@ -1,6 +1,5 @@
 //! Limits the total size of the request bodies in progress.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     sync::{
@@ -10,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use quorate_coordinator_engine::intake::limit::Account;
 use quorate_proto::v1::{Failure, FailureCode};
 
@@ -25,7 +25,13 @@ const TOTAL: usize = 128 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     calls: AtomicU64,
-    bodies: Mutex<BTreeMap<u64, (Account, usize)>>,
+    bodies: Mutex<BTreeMap<u64, Reservation>>,
+}
+
+#[derive(Debug)]
+struct Reservation {
+    account: Account,
+    bytes: usize,
 }
 
 impl Budget {
@@ -36,10 +42,6 @@ impl Budget {
     ) -> Arc<Allowance> {
         let call = self.calls.fetch_add(1, Ordering::Relaxed);
         Arc::new(Allowance { budget: Arc::clone(self), call, connection, timeout })
-    }
-
-    fn bodies(&self) -> MutexGuard<'_, BTreeMap<u64, (Account, usize)>> {
-        self.bodies.lock()
     }
 }
 
@@ -59,12 +61,13 @@ impl Allowance {
         if bytes <= SMALL {
             return Ok(());
         }
-        let account = *self.connection.account();
-        let mut bodies = self.budget.bodies();
-        bodies.insert(self.call, (account, bytes));
-        let own = bodies.values().filter(|(owner, _)| *owner == account);
-        let own: usize = own.map(|(_, bytes)| bytes).sum();
-        let total: usize = bodies.values().map(|(_, bytes)| bytes).sum();
+        let account = *self.connection.account.lock();
+        let mut bodies = self.budget.bodies.lock();
+        bodies.insert(self.call, Reservation { account, bytes });
+
+        let own = bodies.values().filter(|body| body.account == account);
+        let own: usize = own.map(|body| body.bytes).sum();
+        let total: usize = bodies.values().map(|body| body.bytes).sum();
         if own <= PER_ACCOUNT && total <= TOTAL {
             return Ok(());
         }
@@ -77,6 +80,6 @@ impl Allowance {
 
 impl Drop for Allowance {
     fn drop(&mut self) {
-        self.budget.bodies().remove(&self.call);
+        self.budget.bodies.lock().remove(&self.call);
     }
 }

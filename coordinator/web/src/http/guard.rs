@@ -14,21 +14,26 @@ use axum::{
 };
 use quorate_coordinator_engine::{
     config::{Http, HttpTls, is_this_machine},
-    intake::{limit::CallLimit, unread::Unread},
+    intake::{
+        limit::{Account, CallLimit},
+        unread::Unread,
+    },
 };
-use quorate_proto::v1::{Failure, FailureCode};
+use quorate_proto::v1::FailureCode;
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt as _;
 
-use super::{Pages, Problem, Remote, Site, budget::Budget, listener::Connection, route};
+use super::{
+    Pages, Problem, Remote, Site, budget::Budget, forbid, listener::Connection, refuse, route,
+};
 use crate::console;
 
 /// Maximum size of the request target, and of all headers together, in bytes.
 const HEAD_BYTES: usize = 16 << 10;
 
-/// Rate limit for calls without a certificate or valid token, per session or else per address:
-/// calls per second, and burst.
-const UNSIGNED: (u32, u32) = (50, 200);
+/// Rate limit for calls without a certificate or valid token, per session or else per address.
+const UNSIGNED_PER_SECOND: u32 = 50;
+const UNSIGNED_BURST: u32 = 200;
 
 /// Delay for a bad token or a sign-in step once the rate limit is exceeded.
 const PENALTY: Duration = Duration::from_secs(1);
@@ -54,8 +59,8 @@ const PREFLIGHT_HEADERS: [(&str, &str); 3] = [
 
 /// The middleware in front of the API and the console.
 pub(super) struct Guard {
-    pub(super) site: Site,
-    pub(super) config: Http,
+    site: Site,
+    config: Http,
     api: Router,
     pages: Pages,
     bodies: Arc<Budget>,
@@ -68,7 +73,7 @@ impl Guard {
             api: route::router(site.clone(), unread),
             pages: if config.console { console::pages(&site) } else { Pages::none() },
             bodies: Arc::default(),
-            unsigned: CallLimit::new(UNSIGNED.0, UNSIGNED.1),
+            unsigned: CallLimit::new(UNSIGNED_PER_SECOND, UNSIGNED_BURST),
             site,
             config,
         }
@@ -80,18 +85,18 @@ impl Guard {
         request: Request,
     ) -> Response {
         let cors_origin = self.cors_origin(&request).cloned();
-        let mut answer = match self.pass(connection, request).await {
+        let mut answer = match self.check_and_route(connection, request).await {
             Ok(answer) => with_problem_document(answer),
             Err(problem) => problem.into_response(),
         };
+
         let headers = answer.headers_mut();
-        let strict = self
-            .site
-            .origin
-            .is_https()
-            .then_some(("strict-transport-security", "max-age=31536000"));
-        for (name, value) in SECURITY_HEADERS.into_iter().chain(strict) {
+        for (name, value) in SECURITY_HEADERS {
             headers.entry(name).or_insert_with(|| HeaderValue::from_static(value));
+        }
+        if self.site.origin.is_https() {
+            let one_year = || HeaderValue::from_static("max-age=31536000");
+            headers.entry(header::STRICT_TRANSPORT_SECURITY).or_insert_with(one_year);
         }
         if let Some(origin) = cors_origin {
             headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
@@ -101,7 +106,7 @@ impl Guard {
         answer
     }
 
-    async fn pass(
+    async fn check_and_route(
         &self,
         connection: Arc<Connection>,
         mut request: Request,
@@ -113,8 +118,8 @@ impl Guard {
         }
 
         let remote = self.remote(connection.address, request.headers())?;
-        let anonymous = remote.into();
-        *connection.account() = anonymous;
+        let anonymous = Account::from(remote);
+        *connection.account.lock() = anonymous;
         self.check_host(request.headers())?;
         if self.cors_origin(&request).is_none() {
             if is_api(&request) {
@@ -132,21 +137,37 @@ impl Guard {
         extensions.insert(Arc::clone(&connection));
         extensions.insert(Arc::clone(&allowance));
 
-        if !is_api(&request) {
-            let (caller, owner) = (self.pages.session)(&request)
-                .map_or((anonymous, anonymous), |found| (found.session, found.passkey));
-            *connection.account() = owner;
-            if let Err(failure) = self.unsigned.check(&caller) {
-                // Another user of this address may have used up the rate. The delay still allows
-                // each connection one sign-in call per second.
-                if !self.config.console || !console::is_sign_in_path(request.uri().path()) {
-                    return Err(failure.into());
-                }
-                sleep(PENALTY).await;
-            }
-            return self.run(&self.pages.router, request).await;
+        if is_api(&request) {
+            self.run_api(anonymous, request).await
+        } else {
+            self.run_page(&connection, anonymous, request).await
         }
+    }
 
+    /// Runs a call outside `/v1`. It counts against its session, or else against its address.
+    async fn run_page(
+        &self,
+        connection: &Connection,
+        anonymous: Account,
+        request: Request,
+    ) -> Result<Response, Problem> {
+        let mut caller = anonymous;
+        if let Some(signed_in) = (self.pages.session)(&request) {
+            caller = signed_in.session;
+            *connection.account.lock() = signed_in.passkey;
+        }
+        if let Err(failure) = self.unsigned.check(&caller) {
+            // Another user of this address may have used up the rate. The delay still allows each
+            // connection one sign-in call per second.
+            if !self.config.console || !console::is_sign_in_path(request.uri().path()) {
+                return Err(failure.into());
+            }
+            sleep(PENALTY).await;
+        }
+        self.run(&self.pages.router, request).await
+    }
+
+    async fn run_api(&self, anonymous: Account, request: Request) -> Result<Response, Problem> {
         if request.uri().path() == route::DESCRIPTION {
             self.unsigned.check(&anonymous)?;
         }
@@ -163,14 +184,10 @@ impl Guard {
 
     async fn run(&self, router: &Router, request: Request) -> Result<Response, Problem> {
         let patience = self.site.api.config().limits.call_timeout;
-        let Ok(answer) =
-            timeout(patience, router.clone().oneshot(request)).await.map_err(|_| {
-                Failure::new(
-                    FailureCode::TimedOut,
-                    "the call took too long, and may still take effect",
-                )
-                .hint("send the same bytes again")
-            })?;
+        let Ok(Ok(answer)) = timeout(patience, router.clone().oneshot(request)).await else {
+            let message = "the call took too long, and may still take effect";
+            return Err(refuse(FailureCode::TimedOut, message, "send the same bytes again"));
+        };
         Ok(answer)
     }
 
@@ -181,12 +198,12 @@ impl Guard {
             return Ok(Remote::of(address));
         };
         if !proxies.contains(address) {
-            let failure = Failure::new(
-                FailureCode::NotAuthorised,
+            return Err(forbid(
                 format!("{address} is not in `http.proxies`"),
-            );
-            return Err(failure.hint("call through the proxy").into());
+                "call through the proxy",
+            ));
         }
+
         let lines = headers.get_all("x-forwarded-for").iter().rev();
         let hops = lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b','));
         for hop in hops.map_while(forwarded) {
@@ -201,12 +218,16 @@ impl Guard {
     /// Checks the `Host` header, to prevent DNS rebinding.
     fn check_host(&self, headers: &HeaderMap) -> Result<(), Problem> {
         let mut hosts = headers.get_all(header::HOST).iter();
-        let only = hosts.next().filter(|_| hosts.next().is_none());
-        let authority = only.and_then(|host| Authority::try_from(host.as_bytes()).ok());
+        let authority = match (hosts.next(), hosts.next()) {
+            (Some(host), None) => Authority::try_from(host.as_bytes()).ok(),
+            _ => None,
+        };
         let authority = authority.ok_or_else(|| {
             Problem::malformed("Host", "a call must have exactly one Host header")
         })?;
-        let (host, origin) = (authority.host(), &self.site.origin);
+
+        let host = authority.host();
+        let origin = &self.site.origin;
         if host.eq_ignore_ascii_case(origin.host()) || (!origin.is_https() && is_this_machine(host))
         {
             return Ok(());
@@ -225,14 +246,8 @@ impl Guard {
         if headers.get(header::ORIGIN).is_none_or(|origin| origin == self.site.origin.as_str()) {
             return Ok(());
         }
-        let problem = Problem::new(
-            StatusCode::FORBIDDEN,
-            FailureCode::NotAuthorised,
-            "pages of this origin may not call the API",
-        );
-        Err(problem
-            .field("Origin")
-            .hint("ask the operator to add the origin to `http.cors_origins`"))
+        let hint = "ask the operator to add the origin to `http.cors_origins`";
+        Err(forbid("pages of this origin may not call the API", hint).field("Origin"))
     }
 
     /// Returns the origin of an API call if it is listed in `cors_origins`.
@@ -262,9 +277,8 @@ fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
     if !is_third_party || says("sec-fetch-dest", "document") {
         return Ok(());
     }
-    let failure =
-        Failure::new(FailureCode::NotAuthorised, "pages of other sites may not load this");
-    Err(Problem::from(failure.hint("open it through a link")).field("Sec-Fetch-Site"))
+    let problem = forbid("pages of other sites may not load this", "open it through a link");
+    Err(problem.field("Sec-Fetch-Site"))
 }
 
 fn check_size(request: &Request) -> Result<(), Problem> {

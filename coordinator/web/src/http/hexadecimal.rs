@@ -16,11 +16,6 @@ impl Hex {
         Self(Bytes::copy_from_slice(bytes))
     }
 
-    /// Converts a wire field in which empty means absent.
-    pub(super) fn present(bytes: Bytes) -> Option<Self> {
-        (!bytes.is_empty()).then_some(Self(bytes))
-    }
-
     pub(super) fn all(list: Vec<Bytes>) -> Vec<Self> {
         list.into_iter().map(Self).collect()
     }

@@ -26,7 +26,7 @@ pub(crate) async fn json_body(request: Request, most: usize) -> Result<Vec<u8>, 
 }
 
 /// Checks that the headers declare uncompressed JSON in UTF-8.
-pub(super) fn check_json(headers: &HeaderMap) -> Result<(), Problem> {
+fn check_json(headers: &HeaderMap) -> Result<(), Problem> {
     let refuse = |field, detail, hint| {
         let problem =
             Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, FailureCode::Malformed, detail);
@@ -41,9 +41,9 @@ pub(super) fn check_json(headers: &HeaderMap) -> Result<(), Problem> {
         );
     }
 
-    let said = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    let said = said.unwrap_or_default().to_ascii_lowercase();
-    let mut parts = said.split(';').map(str::trim);
+    let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let content_type = content_type.unwrap_or_default().to_ascii_lowercase();
+    let mut parts = content_type.split(';').map(str::trim);
     let is_json = parts.next() == Some(JSON);
     let mut charsets = parts.filter_map(|part| part.strip_prefix("charset="));
     if !is_json || charsets.any(|charset| charset.trim_matches('"') != "utf-8") {
@@ -63,20 +63,14 @@ pub(super) async fn body(request: Request, most: usize) -> Result<Vec<u8>, Probl
         .ok_or_else(|| Failure::new(FailureCode::Internal, "the call bypassed the HTTP guard"))?;
     let patience = allowance.timeout;
 
-    let (mut body, mut bytes) = (request.into_body(), Vec::new());
+    let mut body = request.into_body();
+    let mut bytes = Vec::new();
     let read = async {
         loop {
             let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
             let size = bytes.len().saturating_add(announced);
             if size > most {
-                let problem = Problem::new(
-                    StatusCode::PAYLOAD_TOO_LARGE,
-                    FailureCode::Malformed,
-                    "the body is too large",
-                );
-                return Err(problem
-                    .field("body")
-                    .hint(format!("this call takes at most {most} bytes")));
+                return Err(too_large(most));
             }
 
             allowance.reserve(size)?;
@@ -98,6 +92,12 @@ pub(super) async fn body(request: Request, most: usize) -> Result<Vec<u8>, Probl
             .field("body")
             .hint("send it again")
     })?
+}
+
+fn too_large(most: usize) -> Problem {
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, FailureCode::Malformed, "the body is too large")
+        .field("body")
+        .hint(format!("this call takes at most {most} bytes"))
 }
 
 /// Reads one JSON object.
@@ -183,10 +183,12 @@ impl Query {
 
 /// Parses a decimal integer within `range`.
 pub(super) fn number(field: &str, text: &str, range: RangeInclusive<u64>) -> Result<u64, Problem> {
-    let number =
-        text.parse().ok().filter(|number| range.contains(number) && !text.starts_with('+'));
-    number.ok_or_else(|| {
-        let (least, most) = range.into_inner();
-        Problem::malformed(field, format!("{field} must be a whole number from {least} to {most}"))
-    })
+    if let Ok(number) = text.parse()
+        && range.contains(&number)
+        && !text.starts_with('+')
+    {
+        return Ok(number);
+    }
+    let (least, most) = range.into_inner();
+    Err(Problem::malformed(field, format!("{field} must be a whole number from {least} to {most}")))
 }

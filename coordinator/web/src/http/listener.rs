@@ -1,6 +1,5 @@
 //! The coordinator's side of the shared listener: client certificates, accounts and limits.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
@@ -14,6 +13,7 @@ use std::{
 use axum::body::Body;
 use futures_util::future::BoxFuture;
 use hyper::{Request, Response, body::Incoming};
+use parking_lot::Mutex;
 use quorate_coordinator_engine::{
     api::Api,
     config::{Config, Http, HttpTls},
@@ -47,18 +47,14 @@ const BUFFER: usize = 64 << 10;
 pub(super) struct Connection {
     pub(super) address: IpAddr,
     pub(super) certificate: OnceLock<Mutex<Presented>>,
-    account: Mutex<Account>,
+    /// The account of the latest call. A proxy uses one connection for many callers.
+    pub(super) account: Mutex<Account>,
 }
 
 impl Connection {
     pub(super) fn new(address: IpAddr) -> Self {
         let account = Mutex::new(Remote::of(address).into());
         Self { address, certificate: OnceLock::new(), account }
-    }
-
-    /// Returns the account of the latest call. A proxy uses one connection for many callers.
-    pub(super) fn account(&self) -> MutexGuard<'_, Account> {
-        self.account.lock()
     }
 }
 
@@ -81,9 +77,11 @@ impl Listener {
         http: &Http,
         members: Monitor,
     ) -> Result<Self, RunError> {
-        let asks = matches!(http.tls, HttpTls::Files { client_certificates: true, .. });
-        let tls =
-            config.http_files().map(|files| WebAcceptor::load(files, asks.then_some(members)));
+        let verifier = match http.tls {
+            HttpTls::Files { client_certificates: true, .. } => Some(members),
+            _ => None,
+        };
+        let tls = config.http_files().map(|files| WebAcceptor::load(files, verifier));
         let tls = tls.transpose().map_err(|error| RunError::Tls(format!("http: {error}")))?;
 
         log::info!(address = %http.listen, origin = http.origin.as_str(), "listening for http");
@@ -166,21 +164,22 @@ impl HttpService for WebService {
     /// callers hold more than half, one of theirs is closed, so that many addresses with one
     /// connection each cannot evict a backend.
     fn choose_evicted(&self, open: &[&Connection]) -> Option<usize> {
-        let mut groups = BTreeMap::new();
+        // The positions of each account's connections, oldest first.
+        let mut by_account = BTreeMap::<Account, Vec<usize>>::new();
         for (position, connection) in open.iter().enumerate() {
-            let (count, _oldest) =
-                groups.entry(*connection.account()).or_insert((0_usize, position));
-            *count = count.saturating_add(1);
+            by_account.entry(*connection.account.lock()).or_default().push(position);
         }
 
         let is_anonymous = |account: &Account| matches!(account, Account::Address(_));
-        let anonymous = groups.iter().filter(|(account, _)| is_anonymous(account));
-        if anonymous.map(|(_, (count, _))| count).sum::<usize>() > open.len() / 2 {
-            groups.retain(|account, _| is_anonymous(account));
+        let anonymous = by_account.iter().filter(|(account, _)| is_anonymous(account));
+        if anonymous.map(|(_, positions)| positions.len()).sum::<usize>() > open.len() / 2 {
+            by_account.retain(|account, _| is_anonymous(account));
         }
 
-        let crowded = groups.into_values().max_by_key(|(count, oldest)| (*count, Reverse(*oldest)));
-        crowded.map(|(_, oldest)| oldest)
+        let largest = by_account
+            .values()
+            .max_by_key(|positions| (positions.len(), Reverse(positions.first())));
+        largest?.first().copied()
     }
 
     fn log_accept_error(&self, error: &io::Error) {

@@ -1,11 +1,14 @@
 //! HTTP error responses: RFC 9457 problem documents with a failure code and a hint.
 
+use std::fmt::Display;
+
 use axum::{
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use quorate_coordinator_engine::error::SubmitError;
 use quorate_coordinator_store::store::RequestId;
+use quorate_formats::{address_book::entry::FieldError, statement::ScopeError};
 use quorate_policy::token::SCHEME;
 use quorate_proto::{
     convert::MAX_TEXT,
@@ -38,9 +41,15 @@ impl Problem {
     }
 
     /// Reports an invalid body member, parameter or header.
-    pub(crate) fn malformed(field: &str, detail: impl Into<String>) -> Self {
-        let problem = Self::new(StatusCode::BAD_REQUEST, FailureCode::Malformed, detail);
+    pub(crate) fn malformed(field: &str, detail: impl Display) -> Self {
+        let problem =
+            Self::new(StatusCode::BAD_REQUEST, FailureCode::Malformed, detail.to_string());
         problem.field(field).hint(format!("correct `{field}`; retrying unchanged will not work"))
+    }
+
+    /// Returns a converter from an error in parsing `field`.
+    pub(crate) fn invalid<E: Display>(field: &str) -> impl Fn(E) -> Self {
+        move |error| Self::malformed(field, error)
     }
 
     /// Returns a converter that attributes a `MALFORMED` failure to `field`, for calls with a
@@ -71,6 +80,16 @@ impl Problem {
     }
 }
 
+/// Refuses a call, with the HTTP status that the code implies.
+pub(crate) fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Problem {
+    Failure::new(code, message).hint(hint).into()
+}
+
+/// Refuses a caller who lacks the authority for a call.
+pub(crate) fn forbid(message: impl Into<String>, hint: &str) -> Problem {
+    refuse(FailureCode::NotAuthorised, message, hint)
+}
+
 impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
         Self {
@@ -79,6 +98,18 @@ impl From<Failure> for Problem {
             field: None,
             key_holder: None,
         }
+    }
+}
+
+impl From<FieldError> for Problem {
+    fn from(error: FieldError) -> Self {
+        Self::malformed(error.field, error.message)
+    }
+}
+
+impl From<ScopeError> for Problem {
+    fn from(error: ScopeError) -> Self {
+        Self::malformed(error.field(), error)
     }
 }
 
@@ -126,7 +157,7 @@ const fn meaning(code: FailureCode) -> (StatusCode, Action) {
 }
 
 /// Returns a failure code's name in JSON.
-pub(super) fn word(code: FailureCode) -> String {
+pub(super) fn code_name(code: FailureCode) -> String {
     code.as_str_name().trim_start_matches("FAILURE_CODE_").to_ascii_lowercase()
 }
 
@@ -162,18 +193,19 @@ pub(super) struct Document {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let failure = &self.failure;
-        let (code, (_, action)) = (word(failure.code()), meaning(failure.code()));
+        let code = code_name(failure.code());
+        let (_, action) = meaning(failure.code());
         let document = Document {
             r#type: format!("urn:quorate:problem:{code}"),
             title: code.replace('_', " "),
             status: self.status().as_u16(),
-            detail: shown(self.detail()),
+            detail: sanitised(self.detail()),
             code,
             action,
-            hint: (!failure.hint.is_empty()).then(|| shown(&failure.hint)),
-            field: self.field.as_deref().map(shown),
+            hint: (!failure.hint.is_empty()).then(|| sanitised(&failure.hint)),
+            field: self.field.as_deref().map(sanitised),
             request: self.key_holder.map(|id| Hex::of(id.as_bytes())),
-            reasons: failure.reasons.iter().map(|reason| shown(reason)).collect(),
+            reasons: failure.reasons.iter().map(|reason| sanitised(reason)).collect(),
             culprits: failure.culprits.clone(),
         };
 
@@ -192,17 +224,17 @@ impl IntoResponse for Problem {
 
 /// Sanitises a text that may quote the caller: truncates it, and escapes terminal and bidirectional
 /// control characters.
-fn shown(text: &str) -> String {
-    let mut shown = String::new();
+fn sanitised(text: &str) -> String {
+    let mut sanitised = String::new();
     for character in text.chars() {
-        if shown.len() >= MAX_TEXT {
-            shown.push_str(" ...");
+        if sanitised.len() >= MAX_TEXT {
+            sanitised.push_str(" ...");
             break;
         }
         match character {
-            ' '..='~' | '\n' => shown.push(character),
-            _ => shown.extend(character.escape_debug()),
+            ' '..='~' | '\n' => sanitised.push(character),
+            _ => sanitised.extend(character.escape_debug()),
         }
     }
-    shown
+    sanitised
 }

@@ -1,7 +1,7 @@
 //! An API operation. Its handler and its description are built from the same value, so they cannot
 //! drift apart.
 
-use std::{borrow::Cow, fmt::Display, io, sync::Arc, time::Duration};
+use std::{borrow::Cow, io, sync::Arc};
 
 use axum::{
     Router,
@@ -29,8 +29,9 @@ use utoipa::{
 use super::{
     Problem, Site,
     auth::authenticate,
+    call::{Arguments, Call},
     input::{self, JSON, Query},
-    openapi, v1,
+    openapi, refuse, v1,
 };
 use crate::{
     export::{self, RunningExports},
@@ -183,8 +184,8 @@ impl Route {
 
     /// Iterates over the parameters, each with whether it must be given.
     pub(super) fn parameters(&self) -> impl Iterator<Item = (&Parameter, bool)> {
-        let others = self.others.iter().map(|it| (it, self.is_in_path(it)));
-        self.required.iter().map(|it| (it, true)).chain(others)
+        let others = self.others.iter().map(|other| (other, self.is_in_path(other)));
+        self.required.iter().map(|required| (required, true)).chain(others)
     }
 
     pub(super) fn is_in_path(&self, parameter: &Parameter) -> bool {
@@ -197,18 +198,21 @@ impl Route {
         let path = RawPathParams::from_request_parts(&mut head, &()).await;
         let path = path.map_err(|_| Problem::malformed("target", "the path is not UTF-8"))?;
         let mut query = Query::parse(head.uri.query())?;
-        let given = self.parameters().filter_map(|(parameter, _)| {
-            let text = match path.iter().find(|(name, _)| *name == parameter.name) {
-                Some((_, text)) => text.to_owned(),
-                None => query.text(parameter.name)?,
-            };
-            Some((parameter.name, text))
-        });
-        let given: Arguments = given.collect();
+
+        let mut given = Arguments::new();
+        for (parameter, _) in self.parameters() {
+            if let Some((_, text)) = path.iter().find(|(name, _)| *name == parameter.name) {
+                given.insert(parameter.name, text.to_owned());
+            } else if let Some(text) = query.text(parameter.name) {
+                given.insert(parameter.name, text);
+            }
+        }
         query.finish()?;
-        let is_given = |name| given.iter().any(|(other, text)| *other == name && !text.is_empty());
-        if let Some(missing) = self.required.iter().find(|parameter| !is_given(parameter.name)) {
-            return Err(Problem::malformed(missing.name, "the parameter is required"));
+
+        for parameter in self.required {
+            if given.get(parameter.name).is_none_or(String::is_empty) {
+                return Err(Problem::malformed(parameter.name, "the parameter is required"));
+            }
         }
         Ok((given, Request::from_parts(head, body)))
     }
@@ -219,47 +223,45 @@ impl Route {
         unread: &Arc<Unread>,
         request: Request,
     ) -> Result<Response, Problem> {
-        let bytes = match &self.access {
+        let (operators_only, handler) = match &self.access {
+            Access::Admitted { operators_only, handler } => (*operators_only, handler),
             Access::Anybody(handler) => {
                 self.arguments(request).await?;
-                handler(&site)?.into()
-            }
-            Access::Admitted { operators_only, handler } => {
-                let who = authenticate(&site, &request)?;
-                let calls = site.api.admit(&who.caller)?;
-                if *operators_only {
-                    calls.operator()?;
-                }
-
-                let (arguments, request) = self.arguments(request).await?;
-                if self.body.is_some() {
-                    input::check_json(request.headers())?;
-                }
-                let body = input::body(request, self.body.map_or(0, |_| BODY_BYTES)).await?;
-                who.check_body(&body)?;
-
-                let account = who.caller.account;
-                let call = Call { calls: calls.clone(), site, arguments };
-                match handler {
-                    Handler::Json(handler) => {
-                        let answer = handler(call, body).await?;
-                        // A call that only reads may have waited for a change.
-                        if self.body.is_none() {
-                            calls.check_access()?;
-                        }
-                        unread.hold(account, answer.into())?
-                    }
-                    Handler::Csv(handler, running) => {
-                        let turn = running.take(account)?;
-                        let (site, unread) = (Arc::clone(&call.site), Arc::clone(unread));
-                        let file = handler(call).await?;
-                        return Ok(download(file, calls, site, unread, account, turn));
-                    }
-                }
+                return Ok(([(header::CONTENT_TYPE, JSON)], handler(&site)?).into_response());
             }
         };
 
-        Ok(([(header::CONTENT_TYPE, JSON)], bytes).into_response())
+        let authenticated = authenticate(&site, &request)?;
+        let account = authenticated.caller.account;
+        let calls = site.api.admit(&authenticated.caller)?;
+        if operators_only {
+            calls.operator()?;
+        }
+
+        let (arguments, request) = self.arguments(request).await?;
+        let body = match self.body {
+            Some(_) => input::json_body(request, BODY_BYTES).await?,
+            None => input::body(request, 0).await?,
+        };
+        authenticated.check_body(&body)?;
+
+        let call = Call { calls: calls.clone(), site: Arc::clone(&site), arguments };
+        match handler {
+            Handler::Json(handler) => {
+                let answer = handler(call, body).await?;
+                // A call that only reads may have waited for a change.
+                if self.body.is_none() {
+                    calls.check_access()?;
+                }
+                let bytes = unread.hold(account, answer.into())?;
+                Ok(([(header::CONTENT_TYPE, JSON)], bytes).into_response())
+            }
+            Handler::Csv(handler, running) => {
+                let turn = running.take(account)?;
+                let file = handler(call).await?;
+                Ok(download(file, calls, site, Arc::clone(unread), account, turn))
+            }
+        }
     }
 }
 
@@ -286,50 +288,6 @@ fn download(
     export::file(&file.name, export::CSV, Body::from_stream(parts))
 }
 
-type Arguments = Vec<(&'static str, String)>;
-
-/// An admitted call.
-pub(super) struct Call {
-    pub(super) calls: Calls,
-    site: Arc<Site>,
-    arguments: Arguments,
-}
-
-impl Call {
-    pub(super) fn text(&self, parameter: &Parameter) -> Option<&str> {
-        let given = self.arguments.iter().find(|(name, _)| *name == parameter.name);
-        given.map(|(_, text)| text.as_str())
-    }
-
-    pub(super) fn parsed<T, E: Display>(
-        &self,
-        parameter: &Parameter,
-        parse: fn(&str) -> Result<T, E>,
-    ) -> Result<Option<T>, Problem> {
-        let parsed = self.text(parameter).map(parse).transpose();
-        parsed.map_err(|error| Problem::malformed(parameter.name, error.to_string()))
-    }
-
-    /// Parses a number within the bounds of its parameter.
-    pub(super) fn number<T: TryFrom<u64>>(
-        &self,
-        parameter: &Parameter,
-    ) -> Result<Option<T>, Problem> {
-        let (Some(text), Form::Number(least, most)) = (self.text(parameter), parameter.form) else {
-            return Ok(None);
-        };
-        Ok(input::number(parameter.name, text, least..=most)?.try_into().ok())
-    }
-
-    /// Resolves when a long poll must answer: after `wait_ms`, shortly before the call times out,
-    /// or at shutdown.
-    pub(super) async fn poll_deadline(&self, wait_ms: u64) {
-        let longest = self.site.api.config().limits.call_timeout.mul_f32(0.9);
-        let time = Duration::from_millis(wait_ms).min(longest);
-        let _either = tokio::time::timeout(time, self.site.stopping.cancelled()).await;
-    }
-}
-
 fn encode(answer: &impl Serialize) -> Answer {
     serde_json::to_vec(answer)
         .map_err(|error| Failure::new(FailureCode::Internal, error.to_string()).into())
@@ -340,8 +298,7 @@ fn health(is_healthy: bool, otherwise: &str) -> Answer {
     if is_healthy {
         return Ok(b"{}".to_vec());
     }
-    let failure = Failure::new(FailureCode::Unavailable, otherwise);
-    Err(failure.hint("see `quorate cluster status`").into())
+    Err(refuse(FailureCode::Unavailable, otherwise, "see `quorate cluster status`"))
 }
 
 fn payment_health(site: &Site) -> Answer {
@@ -349,8 +306,7 @@ fn payment_health(site: &Site) -> Answer {
 }
 
 fn admin_health(site: &Site) -> Answer {
-    let is_healthy = site.api.accepts_administration();
-    health(is_healthy, "this coordinator is unavailable")
+    health(site.api.accepts_administration(), "this coordinator is unavailable")
 }
 
 /// Returns every operation.
@@ -369,11 +325,14 @@ pub(super) fn all() -> Vec<Route> {
 
 pub(super) fn router(site: Site, unread: &Arc<Unread>) -> Router {
     let site = Arc::new(site);
-    all().into_iter().fold(Router::new(), |router, route| {
-        let (path, method) = (route.path, route.method);
-        let (route, site, unread) = (Arc::new(route), Arc::clone(&site), Arc::clone(unread));
+    let mut router = Router::new();
+    for route in all().into_iter().map(Arc::new) {
+        let site = Arc::clone(&site);
+        let unread = Arc::clone(unread);
+        let Route { path, method, .. } = *route;
         let handler =
             move |request: Request| async move { route.answer(site, &unread, request).await };
-        router.route(path, on(method, handler))
-    })
+        router = router.route(path, on(method, handler));
+    }
+    router
 }

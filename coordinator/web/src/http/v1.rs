@@ -9,9 +9,10 @@ use utoipa::ToSchema;
 
 use super::{
     Problem,
+    call::Call,
     hexadecimal::{self, Hex},
     problem,
-    route::{Call, Form, Parameter, Route},
+    route::{Form, Parameter, Route},
 };
 
 mod addresses;
@@ -81,6 +82,11 @@ impl Call {
         hexadecimal::array(ID.name, self.text(&ID).unwrap_or_default())
     }
 
+    /// Parses a parameter of exactly `N` bytes.
+    fn bytes<const N: usize>(&self, parameter: &Parameter) -> Result<Option<[u8; N]>, Problem> {
+        self.text(parameter).map(|text| hexadecimal::array(parameter.name, text)).transpose()
+    }
+
     fn limit(&self) -> Result<u32, Problem> {
         Ok(self.number(&LIMIT)?.unwrap_or(lists::DEFAULT_PAGE))
     }
@@ -102,11 +108,12 @@ impl Call {
     }
 }
 
-/// Converts a wire field in which zero or the empty string means absent.
+/// Converts a wire field in which zero, an empty string or an empty list means absent.
 fn present<T: Default + PartialEq>(value: T) -> Option<T> {
     (value != T::default()).then_some(value)
 }
 
+/// Converts a list of wire values to their JSON types.
 fn each<W, T: From<W>>(list: Vec<W>) -> Vec<T> {
     list.into_iter().map(T::from).collect()
 }
@@ -136,7 +143,7 @@ struct Failure {
 impl From<wire::Failure> for Failure {
     fn from(wire: wire::Failure) -> Self {
         Self {
-            code: problem::word(wire.code()),
+            code: problem::code_name(wire.code()),
             message: wire.message,
             hint: present(wire.hint),
             reasons: wire.reasons,

@@ -6,6 +6,7 @@ use askama::Template;
 use axum::{body::Body, http::StatusCode};
 use futures_util::StreamExt as _;
 use quorate_coordinator_engine::{api::books::WalletTotal, clock};
+use quorate_formats::statement::{AccountStatement, Period, StatementLine, Warning};
 use quorate_policy::{
     chain::{Asset, Chain},
     document::Document,
@@ -17,8 +18,9 @@ use crate::{
     console::{
         books::{self, BooksSource},
         display::{self, Fact, Mark, Party, Time, Tone},
+        form::Form,
         rounded::Rounded,
-        statement_form::{StatementForm, months},
+        statement_form::{self, FIELDS, months},
         text::Text,
         transfer_status::TransactionLink,
         visit::{Outcome, Visit},
@@ -27,9 +29,6 @@ use crate::{
     http::Problem,
     statement,
 };
-use quorate_formats::statement::{
-    AccountStatement, Period, StatementLine, StatementScope, Warning,
-};
 
 const ROWS: u32 = 100;
 
@@ -37,7 +36,7 @@ const ROWS: u32 = 100;
 #[template(path = "account_statement.html")]
 struct Page {
     t: Text,
-    form: StatementForm,
+    form: Form,
     balances: Vec<Fact>,
     months: Vec<String>,
     source: Option<BooksSource>,
@@ -96,7 +95,8 @@ fn period(t: Text, period: Period) -> String {
 }
 
 fn balance_name(document: &Document, wallet: &str, (chain, asset): (Chain, Asset)) -> String {
-    let (asset, network) = (display::asset(document, chain, asset), display::network(chain));
+    let asset = display::asset(document, chain, asset);
+    let network = display::network(chain);
     format!("{wallet} · {asset} ({network})")
 }
 
@@ -105,7 +105,8 @@ impl StatementSummary {
         let asset = (statement.chain, statement.asset);
         let balance = |amount| Rounded::balance(document, asset, amount).into_exact();
         let change = |amount| Rounded::change(document, asset, amount).into_exact();
-        let part = |it: SignedAmount| if it.is_zero() { String::new() } else { change(it) };
+        let part =
+            |amount: SignedAmount| if amount.is_zero() { String::new() } else { change(amount) };
         let sums = statement.kinds.iter().map(|sum| KindTotal {
             kind: books::kind(t, sum.kind),
             rows: sum.rows,
@@ -114,7 +115,8 @@ impl StatementSummary {
             net: change(sum.net()),
         });
 
-        let (mut bounds, mut warnings) = (Vec::new(), Vec::new());
+        let mut bounds = Vec::new();
+        let mut warnings = Vec::new();
         for warning in &statement.warnings {
             match *warning {
                 Warning::StartsBeforeBooks { opened_ms } => {
@@ -147,19 +149,16 @@ impl StatementSummary {
 }
 
 impl Line {
-    fn new(
-        visit: &Visit,
-        StatementLine { row, balance, label, references, .. }: StatementLine,
-    ) -> Self {
-        let (t, asset) = (visit.guest.t, books::asset(&row.chain, &row.asset));
-        let hash = row.transaction_hash.as_deref();
+    fn new(visit: &Visit, line: StatementLine) -> Self {
+        let StatementLine { row, balance, label, references, .. } = line;
+        let t = visit.guest.t;
         let payment = references.into_iter().next();
         Self {
             time: format!("{:.19}", format_utc(row.time_ms).replace('T', " ")),
             kind: books::kind(t, row.kind),
             marks: books::marks(t, &row),
-            payment: payment.map(|it| (it.id.to_string(), it.reference)),
-            transaction: hash.map(|it| TransactionLink::new(visit, asset.map(|it| it.0), it)),
+            payment: payment.map(|payment| (payment.id.to_string(), payment.reference)),
+            transaction: books::transaction(visit, &row),
             block: row.block,
             amount: books::format(visit, &row, row.amount, Rounded::change),
             is_gain: row.amount.is_positive(),
@@ -176,15 +175,18 @@ impl Line {
 }
 
 impl Page {
-    async fn load_rows(&mut self, visit: &Visit, scope: &StatementScope) -> Result<(), Problem> {
-        let (calls, document) = (&visit.calls, visit.document());
-        let list = match self.form.get("after") {
-            "" => {
+    async fn load_rows(&mut self, visit: &Visit) -> Result<(), Problem> {
+        let calls = &visit.calls;
+        let document = visit.document();
+        let scope =
+            &statement_form::scope(&self.form, document).map_err(|error| error.problem(self.t))?;
+        let list = match self.form.filled("after") {
+            None => {
                 let (statement, list) = statement::first(calls, document, scope, ROWS).await?;
                 self.summary = Some(StatementSummary::new(self.t, document, &statement));
                 list
             }
-            cursor => statement::following(calls, document, scope, cursor, ROWS).await?,
+            Some(cursor) => statement::following(calls, document, scope, cursor, ROWS).await?,
         };
         self.lines = Some(list.lines.into_iter().map(|line| Line::new(visit, line)).collect());
         self.next = list.next;
@@ -193,26 +195,31 @@ impl Page {
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, document) = (visit.guest.t, visit.document());
-    let form = StatementForm::read(visit.guest.uri.query())?;
-    let (books, totals) =
-        (visit.calls.books_status().await?, visit.calls.wallet_totals(None).await?);
+    let t = visit.guest.t;
+    let document = visit.document();
+    let form = Form::read(visit.guest.uri.query(), &FIELDS)?;
+    let books = visit.calls.books_status().await?;
+    let totals = visit.calls.wallet_totals(None).await?;
 
-    let value = |it: &WalletTotal| format!("{}/{}", it.wallet, it.asset);
-    let chosen = totals.iter().find(|it| value(it) == form.get("balance")).map(|it| &it.chain);
-    let balances = totals.iter().filter_map(|it| {
-        let name = balance_name(document, &it.wallet, books::asset(&it.chain, &it.asset)?);
-        Some(Fact::new(name, value(it)))
+    let value = |total: &WalletTotal| format!("{}/{}", total.wallet, total.asset);
+    let chosen =
+        totals.iter().find(|total| value(total) == form.get("balance")).map(|total| &total.chain);
+    let balances = totals.iter().filter_map(|total| {
+        let name = balance_name(document, &total.wallet, books::asset(&total.chain, &total.asset)?);
+        Some(Fact::new(name, value(total)))
     });
 
-    let opened_ms = books.iter().flat_map(|it| &it.chains).map(|it| it.opened_ms).min();
+    let opened_ms =
+        books.iter().flat_map(|status| &status.chains).map(|progress| progress.opened_ms).min();
     let mut page = Page {
         t,
         balances: balances.collect(),
         months: months(opened_ms.unwrap_or_else(clock::now_ms), clock::now_ms(), form.get("month")),
         source: books.as_ref().map(|status| {
-            let chains =
-                status.chains.iter().filter(|it| chosen.is_none_or(|one| *one == it.chain));
+            let chains = status
+                .chains
+                .iter()
+                .filter(|progress| chosen.is_none_or(|chain| *chain == progress.chain));
             BooksSource::new(t, status, chains)
         }),
         form,
@@ -224,16 +231,13 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
 
     let mut status = StatusCode::OK;
     // A refresh updates only the menu: a statement is a snapshot, and costly to sum.
-    if !page.form.get("balance").is_empty() && !visit.guest.is_background() {
-        let loaded = match page.form.scope(t, document) {
-            Ok(scope) => page.load_rows(&visit, &scope).await,
-            Err(problem) => Err(problem),
-        };
-        match loaded {
+    if page.form.filled("balance").is_some() && !visit.guest.is_background() {
+        match page.load_rows(&visit).await {
             Ok(()) => {}
             // Render the page anyway, so that the form keeps its input.
             Err(problem) if visit.guest.wants_page() => {
-                (status, page.fault) = (problem.status(), Some(problem.detail().to_owned()));
+                status = problem.status();
+                page.fault = Some(problem.detail().to_owned());
             }
             Err(problem) => return Err(problem),
         }
@@ -245,8 +249,9 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
 /// Streams the file. A later error aborts the connection, so that a partial file is never taken for
 /// a complete one.
 pub(in crate::console) async fn csv(visit: Arc<Visit>) -> Outcome {
-    let scope =
-        StatementForm::read(visit.guest.uri.query())?.scope(visit.guest.t, visit.document())?;
+    let form = Form::read(visit.guest.uri.query(), &FIELDS)?;
+    let scope = statement_form::scope(&form, visit.document())
+        .map_err(|error| error.problem(visit.guest.t))?;
     let turn = visit.guest.console.exports.take(visit.me.person.clone())?;
     let csv = statement::csv(visit.calls.clone(), Arc::clone(&visit.policy), scope).await?;
     let parts = csv.parts.map(move |part| {

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use quorate_coordinator_engine::collection::Subject;
+use quorate_formats::address_book::entry::search_text;
 use quorate_policy::{
     chain::Chain,
     document::address_list::{AddressList, ListId},
@@ -21,7 +22,6 @@ use crate::{
     },
     http::{Problem, input::Query},
 };
-use quorate_formats::address_book::entry::search_text;
 
 const ROWS: usize = 25;
 
@@ -75,14 +75,19 @@ impl Search {
             text: &str,
             parse: fn(&str) -> Option<T>,
         ) -> Result<Option<T>, Problem> {
+            if text.is_empty() {
+                return Ok(None);
+            }
             let invalid = || Problem::malformed(field, format!("invalid value for `{field}`"));
-            (!text.is_empty()).then(|| parse(text).ok_or_else(invalid)).transpose()
+            parse(text).map(Some).ok_or_else(invalid)
         }
+
         let current = vec![EntryState::Waiting, EntryState::Active];
         Ok(EntryQuery {
             list: read("list", &self.list, |id| ListId::parse(id).ok())?,
             chain: None,
-            states: read("state", &self.state, EntryState::parse)?.map_or(current, |it| vec![it]),
+            states: read("state", &self.state, EntryState::parse)?
+                .map_or(current, |state| vec![state]),
             search: search_text(&self.text),
             after: read("after", &self.after, EntryId::parse)?,
             limit: ROWS,
@@ -97,13 +102,6 @@ impl Search {
     }
 }
 
-/// Returns whether the signed-in person may remove entries from a list.
-pub(super) fn may_remove(visit: &Visit, list: &ListId) -> bool {
-    let document = visit.document();
-    let removers = document.address_lists().get(list).map(|list| document.removers(list));
-    !visit.me.suspended && removers.iter().flatten().any(|it| it.as_str() == visit.me.person)
-}
-
 fn state(t: Text, state: EntryState) -> Mark {
     let tone = match state {
         EntryState::Active => Tone::Good,
@@ -114,45 +112,44 @@ fn state(t: Text, state: EntryState) -> Mark {
 }
 
 fn row(visit: &Visit, listed: ListedEntry) -> Row {
-    let (t, entry) = (visit.guest.t, &listed.entry);
+    let t = visit.guest.t;
+    let entry = &listed.entry;
     let name = |asset: &_| display::asset(visit.document(), entry.recipient.chain, *asset);
     let is_gone = matches!(listed.state, EntryState::Removed | EntryState::Vetoed);
     Row {
         assets: t.list(entry.assets.iter().map(name)),
         state: state(t, listed.state),
         usable: (listed.state == EntryState::Waiting).then(|| Time::until(listed.effective_ms)),
-        may_remove: !is_gone && may_remove(visit, &listed.list),
+        may_remove: !is_gone && visit.may_remove(&listed.list),
         listed,
     }
 }
 
 fn terms(t: Text, list: &AddressList) -> Fact {
-    let people = display::requirement(t, &list.add);
-    match list.delay.as_ms() {
-        0 => Fact::new(&list.id, people),
-        _ => {
-            let delay = display::period(t, list.delay);
-            Fact::new(&list.id, t.fill("value.then_wait", &[&people, &delay]))
-        }
-    }
+    Fact::new(&list.id, display::with_delay(t, display::requirement(t, &list.add), list.delay))
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, search) = (visit.guest.t, Search::read(visit.guest.uri.query())?);
+    let t = visit.guest.t;
+    let search = Search::read(visit.guest.uri.query())?;
     let found = visit.calls.address_entries(search.to_query()?).await?;
     let quorums = quorum::open(&visit).await?;
     let additions = quorums
         .iter()
         .filter(|quorum| matches!(quorum.collection.subject, Subject::Addition { .. }));
     let lists = visit.document().address_lists();
-    let own: Vec<&AddressList> = lists.values().filter(|it| visit.is_in(&it.add.group)).collect();
+    let own: Vec<&AddressList> =
+        lists.values().filter(|list| visit.is_in(&list.add.group)).collect();
+
     let page = Page {
         t,
         search,
         lists: lists.values().map(|list| terms(t, list)).collect(),
         own_lists: own.iter().map(|list| &list.id).collect(),
         chains: own.iter().flat_map(|list| &list.chains).copied().collect(),
-        states: EntryState::ALL.map(|it| Fact::new(state(t, it).text, it.as_str())).into(),
+        states: EntryState::ALL
+            .map(|choice| Fact::new(state(t, choice).text, choice.as_str()))
+            .into(),
         items: additions.map(|quorum| Item::of_quorum(t, quorum)).collect(),
         rows: found.entries.into_iter().map(|listed| row(&visit, listed)).collect(),
         total: found.total,

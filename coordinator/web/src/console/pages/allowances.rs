@@ -83,10 +83,11 @@ fn section(document: &Document, known: &Assets, stored: WalletAllowances) -> Opt
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, stored) = (visit.guest.t, visit.calls.allowances().await?);
+    let t = visit.guest.t;
+    let stored = visit.calls.allowances().await?;
     let known = display::assets(visit.document());
     let wallets =
-        stored.into_iter().filter_map(|it| section(visit.document(), &known, it)).collect();
+        stored.into_iter().filter_map(|wallet| section(visit.document(), &known, wallet)).collect();
     visit.show("wallets", t.say("allowances.title"), &Page { t, wallets }).await
 }
 

@@ -8,7 +8,7 @@ use quorate_coordinator_engine::{api::books::WalletTotal, clock};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
-    document::{Document, children::children_of, relayer},
+    document::{Document, Wallet, children::children_of, relayer},
 };
 use quorate_proto::{books::SignedAmount, v1};
 
@@ -90,69 +90,82 @@ struct WalletRow {
 
 impl Balances {
     pub(super) async fn load(visit: &Visit) -> Result<Self, Problem> {
-        let (t, document, now_ms) = (visit.guest.t, visit.document(), clock::now_ms());
+        let t = visit.guest.t;
+        let document = visit.document();
+        let now_ms = clock::now_ms();
         let status = visit.calls.books_status().await?;
         let totals = visit.calls.wallet_totals(None).await?;
-        let has_books =
-            |chain: Chain| status.as_ref().is_some_and(|it| it.chain(&chain.to_string()).is_some());
+        let has_books = |chain: Chain| {
+            status.as_ref().is_some_and(|status| status.chain(&chain.to_string()).is_some())
+        };
 
         let mut holdings = BTreeMap::<_, Vec<Holding>>::new();
         for total in totals.iter().filter(|total| !total.amount.is_zero()) {
             // The rows of a chain that the watcher no longer follows are out of date.
-            let asset = books::asset(&total.chain, &total.asset).filter(|it| has_books(it.0));
-            let Some(asset) = asset else { continue };
-            holdings.entry(asset).or_default().push(Holding {
-                wallet: total.wallet.clone(),
-                amount: total.amount,
-                at_deposit_addresses: Some(total.at_deposit_addresses),
-                is_stale: false,
-            });
+            if let Some((chain, asset)) = books::asset(&total.chain, &total.asset)
+                && has_books(chain)
+            {
+                holdings.entry((chain, asset)).or_default().push(Holding {
+                    wallet: total.wallet.clone(),
+                    amount: total.amount,
+                    at_deposit_addresses: Some(total.at_deposit_addresses),
+                    is_stale: false,
+                });
+            }
         }
 
+        let mut unknown_chains: BTreeSet<_> =
+            display::chains(document).filter(|chain| !has_books(*chain)).collect();
         let mut reports = Vec::new();
         for report in visit.calls.balances("").await?.balances {
-            let Some((asset, amount)) = reported(document, &report) else { continue };
-            if has_books(asset.0) {
-                continue;
+            if let Some(&Wallet { chain, .. }) = display::wallet(document, &report.wallet)
+                && !has_books(chain)
+                && let Ok(asset) = Asset::parse(&report.asset)
+                && let Ok(amount) = Amount::parse(&report.amount)
+            {
+                holdings.entry((chain, asset)).or_default().push(Holding {
+                    wallet: report.wallet.clone(),
+                    amount: amount.into(),
+                    at_deposit_addresses: None,
+                    is_stale: now_ms.saturating_sub(report.reported_ms) > STALE_MS,
+                });
+                unknown_chains.remove(&chain);
+                reports.push((chain, report));
             }
-            holdings.entry(asset).or_default().push(Holding {
-                wallet: report.wallet.clone(),
-                amount: amount.into(),
-                at_deposit_addresses: None,
-                is_stale: now_ms.saturating_sub(report.reported_ms) > STALE_MS,
-            });
-            reports.push((asset.0, report));
         }
 
-        let mut unknown = BTreeSet::from_iter(display::chains(document));
-        unknown.retain(|chain| !has_books(*chain) && reports.iter().all(|(it, _)| it != chain));
         let mut warnings = warnings(t, document, &totals);
         let omitted_warnings = warnings.len().saturating_sub(WARNINGS);
         warnings.truncate(WARNINGS);
-        let share = WALLETS.checked_div(holdings.len()).unwrap_or_default().max(1);
-        let omitted = holdings.values().map(|all| all.len().saturating_sub(share));
+        let wallets_per_asset = WALLETS.checked_div(holdings.len()).unwrap_or_default().max(1);
+        let omitted = holdings.values().map(|all| all.len().saturating_sub(wallets_per_asset));
 
         Ok(Self {
             t,
             has_relayer: relayer::relayers(document).next().is_some(),
-            books: status.as_ref().map(|it| BooksSource::new(t, it, it.chains.iter())),
-            reports: reports.iter().map(|(_, it)| it.reported_ms).min().map(|ms| ReportsSource {
-                relayers: reports.iter().map(|(_, it)| it.reported_by.clone()).collect(),
-                networks: reports.iter().map(|(chain, _)| display::network(*chain)).collect(),
-                oldest: Time::at(ms),
-            }),
-            unknown_networks: unknown.into_iter().map(display::network).collect(),
+            books: status.as_ref().map(|status| BooksSource::new(t, status, status.chains.iter())),
+            reports: ReportsSource::new(&reports),
+            unknown_networks: unknown_chains.into_iter().map(display::network).collect(),
             warnings,
             omitted_warnings,
             omitted_wallets: omitted.sum(),
-            assets: holdings.into_iter().map(|it| asset_total(document, it, share)).collect(),
+            assets: holdings
+                .into_iter()
+                .map(|held| asset_total(document, held, wallets_per_asset))
+                .collect(),
         })
     }
 }
 
-fn reported(document: &Document, report: &v1::Balance) -> Option<((Chain, Asset), Amount)> {
-    let chain = display::wallet(document, &report.wallet)?.chain;
-    Some(((chain, Asset::parse(&report.asset).ok()?), Amount::parse(&report.amount).ok()?))
+impl ReportsSource {
+    /// Returns `None` if there are no reports.
+    fn new(reports: &[(Chain, v1::Balance)]) -> Option<Self> {
+        Some(Self {
+            oldest: Time::at(reports.iter().map(|(_, report)| report.reported_ms).min()?),
+            relayers: reports.iter().map(|(_, report)| report.reported_by.clone()).collect(),
+            networks: reports.iter().map(|(chain, _)| display::network(*chain)).collect(),
+        })
+    }
 }
 
 /// Sums an asset's holdings, and lists the largest `listed` of them.
@@ -165,7 +178,7 @@ fn asset_total(
     let unless_zero = |amount: SignedAmount| (!amount.is_zero()).then(|| format(amount));
     let row = |holding: &Holding| {
         let wallet = display::wallet(document, &holding.wallet);
-        let has_children = wallet.and_then(|it| children_of(document, &it.id)).is_some();
+        let has_children = wallet.and_then(|wallet| children_of(document, &wallet.id)).is_some();
         WalletRow {
             wallet: holding.wallet.clone(),
             path: match holding.at_deposit_addresses {
@@ -184,9 +197,9 @@ fn asset_total(
         id: format!("{chain}/{asset}"),
         name: display::asset(document, chain, asset),
         network: display::network(chain),
-        total: format(holdings.iter().map(|it| it.amount).sum()),
+        total: format(holdings.iter().map(|holding| holding.amount).sum()),
         at_deposit_addresses: unless_zero(
-            holdings.iter().filter_map(|it| it.at_deposit_addresses).sum(),
+            holdings.iter().filter_map(|holding| holding.at_deposit_addresses).sum(),
         ),
         has_one_wallet: holdings.len() == 1,
         wallets: holdings.iter().take(listed).map(row).collect(),
@@ -204,12 +217,14 @@ fn warnings(t: Text, document: &Document, totals: &[WalletTotal]) -> Vec<Warning
             statement: books::statement_path(&total.wallet, &total.asset),
         })
     };
+
+    let mut warnings = Vec::new();
     // Differences at two addresses can cancel in the sum.
-    let unexplained = totals.iter().filter(|it| it.unexplained_addresses > 0);
-    let held = totals.iter().filter(|it| !it.held.is_zero());
-    let unexplained =
-        unexplained.filter_map(|it| warning(it, Tone::Bad, "books.unexplained", it.unexplained));
-    unexplained
-        .chain(held.filter_map(|it| warning(it, Tone::Wait, "books.held", it.held)))
-        .collect()
+    for total in totals.iter().filter(|total| total.unexplained_addresses > 0) {
+        warnings.extend(warning(total, Tone::Bad, "books.unexplained", total.unexplained));
+    }
+    for total in totals.iter().filter(|total| !total.held.is_zero()) {
+        warnings.extend(warning(total, Tone::Wait, "books.held", total.held));
+    }
+    warnings
 }

@@ -32,7 +32,8 @@ struct Page {
 
 /// The address names the requests, so that one that arrives during the review is not approved.
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, calls) = (visit.guest.t, &visit.calls);
+    let t = visit.guest.t;
+    let calls = &visit.calls;
     let query = form_urlencoded::parse(visit.guest.uri.query().unwrap_or_default().as_bytes());
     let selected = query.filter(|(name, _)| name == "id").map(|(_, id)| id.into_owned());
     let ids = approvals::request_ids("id", &Vec::from_iter(selected))?;
@@ -48,11 +49,12 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let loaded = try_join_all(ids.iter().copied().map(load)).await?;
     let transfers = calls.transfers_by_id(ids).await?;
 
-    let (mut reviews, mut items) = (Vec::new(), Vec::new());
+    let mut reviews = Vec::new();
+    let mut items = Vec::new();
     for (record, review) in loaded {
         let waits = record.state == State::Announced;
         // A retry can pay twice, so it needs its own page and prompt.
-        let is_eligible = review.reading.allows_approval && review.retry().is_none();
+        let is_eligible = review.signed_summary.allows_approval && review.retry().is_none();
         if waits && is_eligible && visit.is_asked(&record.status) {
             reviews.push(review);
             continue;
@@ -71,7 +73,9 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     // The button is always in view, so a warning further down could be approved unseen.
     reviews.sort_by_key(|review| review.warnings.is_empty());
 
-    let totals =
-        display::totals(visit.document(), reviews.iter().filter_map(|it| it.payment.as_ref()));
+    let totals = display::totals(
+        visit.document(),
+        reviews.iter().filter_map(|review| review.payment.as_ref()),
+    );
     visit.show("inbox", t.say("batch.title"), &Page { t, reviews, totals, items }).await
 }

@@ -115,7 +115,7 @@ pub(super) struct Budgets {
 
 impl Budgets {
     pub(super) fn new(t: Text, list: &BudgetList) -> Self {
-        let mut rows = Vec::from_iter(list.budgets.iter().map(|it| BudgetRow::new(t, it)));
+        let mut rows = Vec::from_iter(list.budgets.iter().map(|status| BudgetRow::new(t, status)));
         rows.sort_by_key(|row| Reverse(row.usage.as_ref().map(|usage| usage.percent)));
 
         let unlisted = usize::try_from(list.omitted).unwrap_or(usize::MAX);

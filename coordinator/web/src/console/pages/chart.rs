@@ -1,5 +1,7 @@
 //! A bar chart of the spending in a limit's window.
 
+use std::collections::BTreeMap;
+
 use quorate_coordinator_engine::api::Spending;
 use quorate_policy::{amount::Amount, ledger::bucket_ms, time::Period};
 
@@ -41,22 +43,25 @@ impl Chart {
         format: impl Fn(Amount) -> Rounded,
     ) -> Option<Self> {
         let bar_ms = bucket_ms(window).saturating_mul(BUCKETS_PER_BAR);
-        let sums = (0..BARS).map(|x| {
-            let from_ms = spending.since_ms.saturating_add(bar_ms.saturating_mul(x));
-            let period = from_ms..from_ms.saturating_add(bar_ms);
+        let start_ms = |x| spending.since_ms.saturating_add(bar_ms.saturating_mul(x));
+        let mut sums = BTreeMap::new();
+        for x in 0..BARS {
+            let period = start_ms(x)..start_ms(x).saturating_add(bar_ms);
             let buckets = spending.buckets.iter().filter(|(at_ms, _)| period.contains(at_ms));
-            (x, from_ms, buckets.fold(Amount::ZERO, |sum, (_, one)| sum.saturating_add(*one)))
-        });
-        let sums = Vec::from_iter(sums.filter(|(.., sum)| !sum.is_zero()));
+            let sum = buckets.fold(Amount::ZERO, |sum, (_, amount)| sum.saturating_add(*amount));
+            if !sum.is_zero() {
+                sums.insert(x, sum);
+            }
+        }
 
-        let peak = sums.iter().map(|(.., sum)| *sum).max()?;
+        let peak = *sums.values().max()?;
         let omitted =
-            sums.iter().fold(spending.usage.used(), |rest, (.., sum)| rest.saturating_sub(*sum));
-        let bar = |(x, from_ms, sum)| {
+            sums.values().fold(spending.usage.used(), |rest, sum| rest.saturating_sub(*sum));
+        let bar = |(x, sum)| {
             // The smallest amount stays visible.
             let height = percent(sum, peak).max(2);
             let y = 100_usize.saturating_sub(height);
-            Bar { x, y, height, from: Time::at(from_ms), amount: format(sum) }
+            Bar { x, y, height, from: Time::at(start_ms(x)), amount: format(sum) }
         };
 
         Some(Self {

@@ -6,7 +6,6 @@ use askama::Template;
 use quorate_policy::{document::Document, statement::MACHINE_CREDENTIAL};
 use quorate_proto::{convert::waiting::WaitingChange, v1};
 
-use super::{addresses::may_remove, policy::may_withdraw};
 use crate::console::{
     display::{self, Time},
     quorum::{self, Quorum},
@@ -60,58 +59,69 @@ impl Veto {
 /// signed, but not with which credential.
 fn addition_vetoes(visit: &Visit, suspended: &[v1::Suspended]) -> Vec<Veto> {
     let t = visit.guest.t;
-    let additions = visit.calls.waiting_address_additions().into_iter();
-    let vetoes = additions.filter_map(|it| {
-        let signers = it.signers.iter().map(|person| person.as_str());
-        let signers: Vec<&str> =
-            signers.filter(|person| suspended.iter().any(|one| one.person == *person)).collect();
-        let names = (!signers.is_empty()).then(|| t.list(&signers))?;
-        let (list, count) = (&it.addition.header.list, it.addition.entries.len());
-        Some(Veto {
-            warning: t.fill("suspend.signed_addition", &[list, &count, &names]),
-            effective: Time::until(it.effective_ms),
-            target: VetoTarget::Addition { list: list.to_string(), record: it.record.to_string() },
-            is_allowed: may_remove(visit, list),
-        })
-    });
-    vetoes.collect()
+    let mut vetoes = Vec::new();
+    for waiting in visit.calls.waiting_address_additions() {
+        let mut signers = Vec::from_iter(waiting.signers.iter().map(|person| person.as_str()));
+        signers.retain(|person| suspended.iter().any(|suspension| suspension.person == *person));
+        if signers.is_empty() {
+            continue;
+        }
+
+        let list = &waiting.addition.header.list;
+        let count = waiting.addition.entries.len();
+        vetoes.push(Veto {
+            warning: t.fill("suspend.signed_addition", &[list, &count, &t.list(signers)]),
+            effective: Time::until(waiting.effective_ms),
+            target: VetoTarget::Addition {
+                list: list.to_string(),
+                record: waiting.record.to_string(),
+            },
+            is_allowed: visit.may_remove(list),
+        });
+    }
+    vetoes
 }
 
-fn may_freeze(visit: &Visit) -> bool {
-    let groups = &visit.document().authority().freeze;
-    !visit.me.suspended && groups.iter().any(|group| visit.is_in(group))
-}
-
+/// Lists the waiting changes that a suspended credential has signed.
 pub(super) fn vetoes(visit: &Visit) -> Vec<Veto> {
-    let (t, suspended) = (visit.guest.t, visit.calls.suspended());
+    let suspended = visit.calls.suspended();
     if suspended.is_empty() {
         return Vec::new();
     }
 
-    let veto = |change: WaitingChange| {
-        let signed =
-            |one: &&v1::Suspended| change.is_signed_by(&one.person, &one.credential) == Some(true);
-        let signers = suspended.iter().filter(signed);
-        let signers: Vec<String> =
-            signers.map(|one| format!("{}/{}", one.person, one.credential)).collect();
-        let names = (!signers.is_empty()).then(|| t.list(&signers))?;
+    let changes = visit.calls.pending_changes();
+    let vetoes = changes.iter().filter_map(|change| change_veto(visit, change, &suspended));
+    vetoes.chain(addition_vetoes(visit, &suspended)).collect()
+}
 
-        let (warning, is_allowed) = match change.version {
-            Some(version) => {
-                (t.fill("suspend.signed_loosening", &[&version, &names]), may_withdraw(visit))
-            }
-            None => (t.one("suspend.signed_unfreeze", names), may_freeze(visit)),
-        };
-        Some(Veto {
-            warning,
-            effective: Time::until(change.effective_ms),
-            target: change.version.map_or(VetoTarget::Unfreeze, |_| VetoTarget::Loosening),
-            is_allowed,
-        })
-    };
+/// Returns the veto of a loosening or an unfreeze, if a suspended credential has signed it.
+fn change_veto(visit: &Visit, change: &WaitingChange, suspended: &[v1::Suspended]) -> Option<Veto> {
+    let t = visit.guest.t;
+    let mut signers = Vec::new();
+    for v1::Suspended { person, credential, .. } in suspended {
+        if change.is_signed_by(person, credential) == Some(true) {
+            signers.push(format!("{person}/{credential}"));
+        }
+    }
+    if signers.is_empty() {
+        return None;
+    }
 
-    let changes = visit.calls.pending_changes().into_iter().filter_map(veto);
-    changes.chain(addition_vetoes(visit, &suspended)).collect()
+    let effective = Time::until(change.effective_ms);
+    Some(match change.version {
+        Some(version) => Veto {
+            warning: t.fill("suspend.signed_loosening", &[&version, &t.list(signers)]),
+            effective,
+            target: VetoTarget::Loosening,
+            is_allowed: visit.may_withdraw(),
+        },
+        None => Veto {
+            warning: t.one("suspend.signed_unfreeze", t.list(signers)),
+            effective,
+            target: VetoTarget::Unfreeze,
+            is_allowed: visit.may_freeze(),
+        },
+    })
 }
 
 /// Returns the active credentials, as `holder/credential`.
@@ -133,13 +143,14 @@ fn credentials(document: &Document) -> Vec<String> {
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let asking = Arc::clone(&visit);
     let vetoes = run_blocking(move || vetoes(&asking)).await?;
-    let (t, authority) = (visit.guest.t, visit.document().authority());
+    let t = visit.guest.t;
+    let authority = visit.document().authority();
     let page = Page {
         t,
         state: visit.calls.freeze_state(),
         lifting: quorum::lifting(&visit).await?,
         suspended: visit.me.suspended,
-        may_freeze: may_freeze(&visit),
+        may_freeze: visit.may_freeze(),
         vetoes,
         credentials: credentials(visit.document()),
         groups: t.list(&authority.freeze),

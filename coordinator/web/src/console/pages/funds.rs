@@ -49,7 +49,9 @@ impl Funds {
         let Some(progress) = status.chain(&wallet.chain.to_string()) else { return Ok(None) };
 
         let mut needed = BTreeMap::new();
-        for transfer in payment.transfers.iter().filter(|one| display::is_payment(one.kind)) {
+        for transfer in
+            payment.transfers.iter().filter(|transfer| display::is_payment(transfer.kind))
+        {
             let sum = needed.entry(transfer.asset).or_insert(Amount::ZERO);
             *sum = sum.saturating_add(transfer.amount);
         }

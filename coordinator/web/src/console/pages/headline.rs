@@ -24,7 +24,7 @@ pub(super) struct Headline<'a> {
 
 /// Returns whether a reader could take part of a label for an address.
 fn resembles_address(label: &str) -> bool {
-    let mut words = label.split(|it: char| !it.is_ascii_alphanumeric());
+    let mut words = label.split(|c: char| !c.is_ascii_alphanumeric());
     words.any(|word| word.len() > MAX_WORD || word.to_ascii_lowercase().starts_with("0x"))
 }
 
@@ -32,8 +32,11 @@ impl<'a> Headline<'a> {
     /// Splits a line before a trailing address in brackets and a transfer's `terms`.
     pub(super) fn new(line: &'a str, terms: &str) -> Self {
         let payment = line.strip_suffix(terms).unwrap_or(line);
-        let address = payment.rfind(" (").filter(|_| payment.trim_end_matches(',').ends_with(')'));
-        let split = line.split_at_checked(address.unwrap_or(payment.len()));
+        let ends_with_address = payment.trim_end_matches(',').ends_with(')');
+        let split = match payment.rfind(" (") {
+            Some(bracket) if ends_with_address => line.split_at_checked(bracket),
+            _ => line.split_at_checked(payment.len()),
+        };
         let (large, small) = split.unwrap_or((line, ""));
         let bare = large.strip_suffix(',');
         Self {
@@ -61,13 +64,14 @@ impl<'a> Headline<'a> {
         let start = line.find(&format!(" to {address}"))?.saturating_add(" to ".len());
         let (large, rest) = line.split_at_checked(start)?;
         let (address, rest) = rest.split_at_checked(address.len())?;
-        let remark = rest.strip_suffix(terms).and_then(|it| it.strip_suffix(',')).unwrap_or(rest);
-        let is_label = |it: &str| remark == format!(", labelled \"{}\"", it.escape_default());
+        let remark =
+            rest.strip_suffix(terms).and_then(|remark| remark.strip_suffix(',')).unwrap_or(rest);
+        let is_label = |label: &str| remark == format!(", labelled \"{}\"", label.escape_default());
         if !remark.is_empty() && !label.is_some_and(is_label) {
             let (warning, small) = rest.split_at_checked(remark.len())?;
             return Some(Self { large, address, warning, small, ..Self::default() });
         }
-        let label = label.filter(|it| !resembles_address(it));
+        let label = label.filter(|label| !resembles_address(label));
         Some(Self { large, address, small: rest, label, ..Self::default() })
     }
 }

@@ -4,17 +4,19 @@
 use std::{fmt::Display, sync::Arc};
 
 use askama::Template;
-use quorate_coordinator_engine::{clock, collection::Subject};
+use quorate_coordinator_engine::collection::Subject;
 use quorate_coordinator_store::store::{
     Record,
     search::{MAX_LIMIT, Payment, Search},
 };
 use quorate_policy::{
-    intent::SignedIntent, labels::Labels, payload::Payload, statement::batch::MAX_BATCH,
+    intent::SignedIntent,
+    payload::{Payload, RetryIntent, TransferIntent},
+    statement::batch::MAX_BATCH,
 };
 use quorate_proto::v1;
 
-use super::{proposal, review::transfer_in, unresolved};
+use super::{proposal, unresolved};
 use crate::console::{
     display::{self, Mark, Summary, Time, Tone},
     quorum::{self, Quorum},
@@ -45,6 +47,7 @@ struct Page {
     omitted_changes: usize,
 }
 
+/// An entry in a list of things that wait: a request, a proposal or a signed change.
 pub(super) struct Item {
     pub(super) id: String,
     pub(super) path: String,
@@ -62,6 +65,34 @@ impl Page {
     fn has_selectable(&self) -> bool {
         self.mine.iter().any(|item| item.is_selectable)
     }
+
+    fn add_requests(
+        &mut self,
+        visit: &Visit,
+        mine: &[WaitingRequest<'_>],
+        others: &[WaitingRequest<'_>],
+    ) {
+        let labels = visit.labels();
+        let item = |WaitingRequest { record, payment }: &WaitingRequest<'_>| {
+            let summary = Summary::of(visit.guest.t, visit.document(), &labels, payment.as_ref());
+            Item::of_request(visit.guest.t, record, &summary, payment.as_ref())
+        };
+
+        let may_batch = mine.len() > 1;
+        if may_batch {
+            let payments = mine.iter().filter_map(|request| request.payment.as_ref());
+            self.totals = display::totals(visit.document(), payments);
+        }
+        for request in mine {
+            let is_selectable = may_batch && retry_of(request.record).is_none();
+            self.mine.push(Item { is_selectable, ..item(request) });
+        }
+        self.others.extend(others.iter().map(item));
+
+        // An unfreeze has no expiry and comes first.
+        self.mine.sort_by_key(|item| item.expires_ms);
+        self.others.sort_by_key(|item| item.expires_ms);
+    }
 }
 
 /// Returns the time at which a waiting request expires.
@@ -71,17 +102,20 @@ pub(super) fn deadline_ms(record: &Record) -> u64 {
 }
 
 /// Returns the signed intent of a request, and its payload if it is a retry.
-fn retry_of(record: &Record) -> Option<(SignedIntent, Payload)> {
+fn retry_of(record: &Record) -> Option<(SignedIntent, RetryIntent)> {
     let signed = SignedIntent::decode(&record.status.signed_intent).ok()?;
-    let payload = Payload::decode(&signed.intent().raw_tx).ok()??;
-    matches!(payload, Payload::Retry(_)).then_some((signed, payload))
+    match Payload::decode(&signed.intent().raw_tx) {
+        Ok(Some(Payload::Retry(retry))) => Some((signed, retry)),
+        _ => None,
+    }
 }
 
 /// Describes the payment that a retry would repeat. The index lists only the transfer itself.
 fn retried_payment(record: &Record) -> Option<Payment> {
-    let (signed, payload) = retry_of(record)?;
-    let (intent, transfer) = (signed.intent(), transfer_in(&payload)?);
-    Some(Payment::of_retry(record, intent, transfer.asset, transfer.recipient, transfer.amount))
+    let (signed, retry) = retry_of(record)?;
+    let TransferIntent { asset, recipient, amount, .. } =
+        TransferIntent::decode(&retry.transfer.intent().raw_tx).ok()?;
+    Some(Payment::of_retry(record, signed.intent(), asset, recipient, amount))
 }
 
 pub(super) fn addition_title(t: Text, entries: impl Display, list: &str) -> String {
@@ -90,7 +124,8 @@ pub(super) fn addition_title(t: Text, entries: impl Display, list: &str) -> Stri
 
 impl Item {
     pub(super) fn of_quorum(t: Text, quorum: &Quorum) -> Self {
-        let (id, collection) = (quorum.subject.clone(), &quorum.collection);
+        let id = quorum.subject.clone();
+        let collection = &quorum.collection;
         let title = match &collection.subject {
             Subject::Unfreeze(_) => t.say("freeze.lift").to_owned(),
             Subject::Addition { size, .. } => addition_title(t, size.entries, &size.list),
@@ -118,7 +153,7 @@ impl Item {
             title,
             about,
             state,
-            expires_ms: collection.proposal().map(|it| it.expires_ms),
+            expires_ms: collection.proposal().map(|proposal| proposal.expires_ms),
             effective: None,
             is_selectable: false,
         }
@@ -140,10 +175,16 @@ impl Item {
             ),
             _ => (t.say("inbox.effective").to_owned(), t.say("quorum.signed").to_owned()),
         };
-        let expires_ms = Some(change.expires_ms).filter(|ms| *ms > 0);
-        let (path, state) = (format!("/console/{path}"), Tone::Wait.says(state));
-        let effective = (change.effective_ms > 0).then(|| Time::at(change.effective_ms));
-        Self { id, path, title, about, state, expires_ms, effective, is_selectable: false }
+        Self {
+            id,
+            path: format!("/console/{path}"),
+            title,
+            about,
+            state: Tone::Wait.says(state),
+            expires_ms: (change.expires_ms > 0).then_some(change.expires_ms),
+            effective: (change.effective_ms > 0).then(|| Time::at(change.effective_ms)),
+            is_selectable: false,
+        }
     }
 
     /// Builds a request's item. A request that is not indexed yet is listed without details.
@@ -153,9 +194,10 @@ impl Item {
         summary: &Summary,
         payment: Option<&Payment>,
     ) -> Self {
-        let (needs, retry) = (record.status.needs.as_ref(), retry_of(record));
-        let can_pay_twice = matches!(&retry, Some((_, Payload::Retry(it))) if it.can_pay_twice());
-        let note = payment.map_or("", |it| &it.note);
+        let needs = record.status.needs.as_ref();
+        let retry = retry_of(record).map(|(_, retry)| retry);
+        let can_pay_twice = retry.as_ref().is_some_and(|retry| retry.can_pay_twice());
+        let note = payment.map_or("", |payment| &payment.note);
         let about = t.fill("inbox.from", &[&record.status.wallet, &record.initiator]);
         let state = match needs.map(|needs| needs.groups.as_slice()) {
             _ if can_pay_twice => Tone::Bad.says(t.say("retry.may_be_paid")),
@@ -167,9 +209,7 @@ impl Item {
             id: record.id.to_string(),
             path: format!("/console/requests/{}", record.id),
             title: match &retry {
-                Some((_, Payload::Retry(it))) if it.is_ending => {
-                    t.one("ending.title", summary.sentence(t))
-                }
+                Some(retry) if retry.is_ending => t.one("ending.title", summary.sentence(t)),
                 Some(_) => t.one("retry.title", summary.sentence(t)),
                 None => summary.sentence(t),
             },
@@ -183,10 +223,10 @@ impl Item {
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, document, waiting) = (visit.guest.t, visit.document(), visit.calls.waiting_requests());
+    let t = visit.guest.t;
+    let waiting = visit.calls.waiting_requests();
     let (mine, others): (Vec<_>, Vec<_>) =
         waiting.iter().partition(|record| visit.is_asked(&record.status));
-    let more = mine.len() > MINE || others.len() > OTHERS;
     let mut changes = visit.calls.waiting_without_proposals();
     changes.sort_by_key(|change| change.kind == "addition");
 
@@ -198,8 +238,8 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         mine: Vec::new(),
         unresolved: unresolved::items(&visit).await?,
         others: Vec::new(),
-        more,
-        changes: changes.iter().take(CHANGES).map(|it| Item::of_change(t, it)).collect(),
+        more: mine.len() > MINE || others.len() > OTHERS,
+        changes: changes.iter().take(CHANGES).map(|change| Item::of_change(t, change)).collect(),
         omitted_changes: changes.len().saturating_sub(CHANGES),
     };
 
@@ -209,43 +249,29 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     }
     page.count = page.count.saturating_add(page.mine.len());
 
-    let may_batch = mine.len() > 1;
-    let (mine, others) =
-        (most_urgent(&visit, mine, MINE).await?, most_urgent(&visit, others, OTHERS).await?);
-    if mine.len() > 1 {
-        page.totals = display::totals(document, mine.iter().filter_map(|(_, it)| it.as_ref()));
-    }
-
-    for (found, list, may_batch) in
-        [(mine, &mut page.mine, may_batch), (others, &mut page.others, false)]
-    {
-        let labels = Labels::new(document).with_address_book(clock::now_ms());
-        list.extend(found.iter().map(|(record, payment)| {
-            let payment = payment.as_ref();
-            let summary = payment
-                .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, document, &labels, it));
-            let is_selectable = may_batch && retry_of(record).is_none();
-            Item { is_selectable, ..Item::of_request(t, record, &summary, payment) }
-        }));
-        // An unfreeze has no expiry and comes first.
-        list.sort_by_key(|item| item.expires_ms);
-    }
-
+    let mine = most_urgent(&visit, mine, MINE).await?;
+    let others = most_urgent(&visit, others, OTHERS).await?;
+    page.add_requests(&visit, &mine, &others);
     visit.show("inbox", t.say("inbox.title"), &page).await
 }
 
-/// Returns the requests that expire first, with their payments.
+struct WaitingRequest<'r> {
+    record: &'r Record,
+    payment: Option<Payment>,
+}
+
+/// Returns the requests that expire first.
 async fn most_urgent<'r>(
     visit: &Visit,
     mut records: Vec<&'r Arc<Record>>,
     most: usize,
-) -> Result<Vec<(&'r Record, Option<Payment>)>, v1::Failure> {
+) -> Result<Vec<WaitingRequest<'r>>, v1::Failure> {
     records.sort_by_key(|record| (deadline_ms(record), record.id));
-    let mut found = Vec::new();
+    let mut requests = Vec::new();
     for record in records.into_iter().take(most) {
-        found.push((&**record, visit.payment(record).await?));
+        requests.push(WaitingRequest { record, payment: visit.payment(record).await? });
     }
-    Ok(found)
+    Ok(requests)
 }
 
 impl Visit {

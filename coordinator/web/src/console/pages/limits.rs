@@ -46,7 +46,7 @@ pub(super) struct Limits {
 struct LimitRow {
     id: String,
     /// The position of its counter on this page.
-    counter: usize,
+    position: usize,
     /// The rules that set this limit.
     rules: String,
     scope: String,
@@ -59,50 +59,52 @@ struct LimitRow {
 }
 
 /// A limit counter that applies to a wallet or to a whole chain.
-struct Counter<'d> {
-    meter: &'d LimitCounter,
+struct ScopedCounter<'d> {
+    counter: &'d LimitCounter,
     /// `None` for all wallets on the chain.
     wallet: Option<&'d Wallet>,
     chain: Chain,
     asset: Option<Asset>,
 }
 
-impl<'d> Counter<'d> {
-    fn new(document: &'d Document, meter: &'d LimitCounter) -> Option<Self> {
-        let mut parts = meter.scope().splitn(3, '/');
-        let (kind, owner, asset) = (parts.next()?, parts.next()?, Asset::parse(parts.next()?).ok());
+impl<'d> ScopedCounter<'d> {
+    /// Reads a counter's scope, such as `wallet/ID/ASSET`. Returns `None` if it is no wallet or chain.
+    fn new(document: &'d Document, counter: &'d LimitCounter) -> Option<Self> {
+        let mut parts = counter.scope().splitn(3, '/');
+        let kind = parts.next()?;
+        let owner = parts.next()?;
+        let asset = Asset::parse(parts.next()?).ok();
         if kind != "wallet" {
-            return Some(Self { meter, wallet: None, chain: Chain::parse(owner).ok()?, asset });
+            return Some(Self { counter, wallet: None, chain: Chain::parse(owner).ok()?, asset });
         }
         let wallet = display::wallet(document, owner)?;
-        Some(Self { meter, wallet: Some(wallet), chain: wallet.chain, asset })
+        Some(Self { counter, wallet: Some(wallet), chain: wallet.chain, asset })
     }
 
     /// Returns the maximum that a rule sets for this counter. Several rules can share a counter.
     fn maximum(&self, document: &Document, rule: &Rule) -> Option<Amount> {
-        let scope = if self.wallet.is_some() { Scope::Wallet } else { Scope::Asset };
-        let counts = |limit: &&Limit| {
-            (limit.scope, limit.asset, limit.window)
-                == (scope, self.asset, Some(self.meter.window()))
-        };
-        let maxima =
-            rule.limits.iter().filter(counts).filter_map(|limit| match self.meter.counted() {
-                CountedQuantity::Amounts => limit.max,
-                CountedQuantity::Requests => {
-                    limit.count.map(|count| Amount::from_u64(count.into()))
-                }
-            });
         let is_counted = |id: &WalletId| match self.wallet {
             Some(wallet) => wallet.id == *id,
-            None => document.wallets().get(id).is_some_and(|it| it.chain == self.chain),
+            None => document.wallets().get(id).is_some_and(|wallet| wallet.chain == self.chain),
         };
-        maxima
-            .min()
-            .filter(|_| rule.matches.wallets.as_ref().is_none_or(|it| it.iter().any(is_counted)))
+        if rule.matches.wallets.as_ref().is_some_and(|ids| !ids.iter().any(is_counted)) {
+            return None;
+        }
+
+        let scope = if self.wallet.is_some() { Scope::Wallet } else { Scope::Asset };
+        let window = Some(self.counter.window());
+        let is_own = |limit: &&Limit| {
+            limit.scope == scope && limit.asset == self.asset && limit.window == window
+        };
+        let maximum = |limit: &Limit| match self.counter.counted() {
+            CountedQuantity::Amounts => limit.max,
+            CountedQuantity::Requests => limit.count.map(|count| Amount::from_u64(count.into())),
+        };
+        rule.limits.iter().filter(is_own).filter_map(maximum).min()
     }
 
     fn format(&self, t: Text, document: &Document, amount: Amount) -> String {
-        match (self.meter.counted(), self.asset) {
+        match (self.counter.counted(), self.asset) {
             (CountedQuantity::Amounts, Some(asset)) => {
                 format_amount(document, self.chain, asset, amount)
             }
@@ -115,7 +117,7 @@ impl<'d> Counter<'d> {
     }
 
     /// Returns one row for each maximum that rules set for this counter.
-    fn rows(&self, t: Text, document: &Document, counter: usize, usage: &Usage) -> Vec<LimitRow> {
+    fn rows(&self, t: Text, document: &Document, position: usize, usage: &Usage) -> Vec<LimitRow> {
         let mut maxima = BTreeMap::<Amount, Vec<&RuleId>>::new();
         for rule in document.rules().iter().chain(document.bounds()) {
             if let Some(most) = self.maximum(document, rule) {
@@ -125,12 +127,12 @@ impl<'d> Counter<'d> {
 
         let used = usage.used();
         let format = |amount| self.format(t, document, amount);
-        let window = display::period(t, self.meter.window());
+        let window = display::period(t, self.counter.window());
         let row = |(most, rules): (Amount, Vec<&RuleId>)| {
             let percent = display::percent(used, most);
             Some(LimitRow {
-                id: format!("{:.16}-{}", hex::encode(self.meter.digest()), rules.first()?),
-                counter,
+                id: format!("{:.16}-{}", hex::encode(self.counter.digest()), rules.first()?),
+                position,
                 rules: t.list(rules),
                 scope: self.wallet.map_or_else(
                     || t.one("overview.all_wallets", display::network(self.chain)),
@@ -155,16 +157,18 @@ impl Limits {
         first: usize,
         selected: Option<String>,
     ) -> Result<Self, Problem> {
-        let (t, policy) = (visit.guest.t, Arc::clone(&visit.policy));
+        let t = visit.guest.t;
+        let policy = Arc::clone(&visit.policy);
         let mut all = run_blocking(move || standing(policy.document())).await?;
         all.retain(|counter, _| !counter.is_budget());
         let next = Some(first.saturating_add(COUNTERS)).filter(|next| *next < all.len());
-        let meters = Vec::from_iter(all.into_keys().skip(first).take(COUNTERS));
-        let spending = visit.calls.spending(meters.clone()).await?;
-        let (policy, counters) = (Arc::clone(&visit.policy), meters.into_iter().zip(spending));
-        let counters = Vec::from_iter(counters);
-        let table = run_blocking(move || Self::new(t, policy.document(), &counters, selected));
         let previous = (first > 0).then(|| first.saturating_sub(COUNTERS));
+
+        let counters = Vec::from_iter(all.into_keys().skip(first).take(COUNTERS));
+        let spending = visit.calls.spending(counters.clone()).await?;
+        let counters = Vec::from_iter(counters.into_iter().zip(spending));
+        let policy = Arc::clone(&visit.policy);
+        let table = run_blocking(move || Self::new(t, policy.document(), &counters, selected));
         Ok(Self { first, previous, next, ..table.await? })
     }
 
@@ -174,19 +178,22 @@ impl Limits {
         counters: &[(LimitCounter, Spending)],
         selected: Option<String>,
     ) -> Self {
-        let rows = counters.iter().enumerate().filter_map(|(at, (meter, spending))| {
-            Some(Counter::new(document, meter)?.rows(t, document, at, &spending.usage))
-        });
-        let mut rows = Vec::from_iter(rows.flatten());
+        let mut rows = Vec::new();
+        for (position, (counter, spending)) in counters.iter().enumerate() {
+            if let Some(scoped) = ScopedCounter::new(document, counter) {
+                rows.extend(scoped.rows(t, document, position, &spending.usage));
+            }
+        }
         rows.sort_by_key(|row| Reverse(row.percent));
+
         let chosen = selected.and_then(|id| rows.iter().find(|row| row.id == id));
         let chosen = chosen.filter(|row| row.percent > 0).or_else(|| rows.first());
         let chart = chosen.and_then(|row| {
-            let (meter, spending) = counters.get(row.counter)?;
-            let counter = Counter::new(document, meter)?;
-            let format = |amount| Rounded::new(&counter.format(t, document, amount));
+            let (counter, spending) = counters.get(row.position)?;
+            let scoped = ScopedCounter::new(document, counter)?;
+            let format = |amount| Rounded::new(&scoped.format(t, document, amount));
             let title = t.fill("overview.spending", &[&row.rules, &row.scope, &row.name]);
-            Some((Chart::new(spending, meter.window(), format)?, title))
+            Some((Chart::new(spending, counter.window(), format)?, title))
         });
         let selected = chosen.map(|row| row.id.clone()).unwrap_or_default();
         let is_reduced = rows.iter().any(|row| row.is_reduced);

@@ -7,16 +7,17 @@ use std::{
 
 use askama::Template;
 use axum::response::{IntoResponse as _, Redirect};
+use quorate_formats::statement::Unit;
 use quorate_policy::{
     chain::Asset,
-    document::{Document, Wallet, relayer::relayer_of, units::format::network_unit},
+    document::{Wallet, units::format::network_unit},
     records::addresses::{EntryQuery, EntryState},
 };
 use quorate_proto::v1::{self, FailureCode};
 
 use crate::{
     console::{
-        display, random,
+        display, random_bytes,
         text::Text,
         visit::{Outcome, Visit},
     },
@@ -43,34 +44,41 @@ struct Page<'a> {
 struct Source<'a> {
     wallet: &'a Wallet,
     asset: Asset,
-    unit: (&'a str, u8),
-    coin: (&'a str, u8),
+    unit: Unit,
+    coin: Unit,
     title: String,
     balance: Option<String>,
 }
 
-fn sources<'a>(t: Text, document: &'a Document, balances: &[v1::Balance]) -> Vec<Source<'a>> {
+/// Returns the assets of each wallet from which the person may start a transfer.
+fn sources<'a>(visit: &'a Visit, balances: &[v1::Balance]) -> Vec<Source<'a>> {
+    let document = visit.document();
+    let rules = visit.initiator_rules();
     let assets = display::assets(document);
-    let balances = balances.iter().map(|it| ((it.wallet.as_str(), it.asset.clone()), it));
-    let (balances, mut sources) = (BTreeMap::from_iter(balances), Vec::new());
+    let balances =
+        balances.iter().map(|report| ((report.wallet.as_str(), report.asset.clone()), report));
+    let balances = BTreeMap::from_iter(balances);
+    let unit = |chain, asset| {
+        network_unit(document, chain, asset)
+            .map(|(name, decimals)| Unit { name: name.to_owned(), decimals })
+    };
+
+    let mut sources = Vec::new();
     for wallet in document.wallets().values() {
         let id = wallet.id.as_str();
-        if relayer_of(document, id).is_none() {
+        if !visit.is_relayed_under(&rules, id) {
             continue;
         }
-        let own = assets.iter().filter(|(chain, _)| *chain == wallet.chain);
-        sources.extend(own.filter_map(|(chain, asset)| {
-            let balance = balances.get(&(id, asset.to_string()));
-            let unit = network_unit(document, *chain, *asset)?;
-            Some(Source {
-                title: t.fill("transfer.option", &[&unit.0, &id, &display::network(*chain)]),
-                wallet,
-                asset: *asset,
-                unit,
-                coin: network_unit(document, *chain, Asset::Native)?,
-                balance: balance.map(|it| it.amount_text.clone()),
-            })
-        }));
+        for &(chain, asset) in assets.iter().filter(|(chain, _)| *chain == wallet.chain) {
+            let (Some(coin), Some(unit)) = (unit(chain, Asset::Native), unit(chain, asset)) else {
+                continue;
+            };
+            let title =
+                visit.guest.t.fill("transfer.option", &[&unit.name, &id, &display::network(chain)]);
+            let balance =
+                balances.get(&(id, asset.to_string())).map(|report| report.amount_text.clone());
+            sources.push(Source { wallet, asset, unit, coin, title, balance });
+        }
     }
     sources
 }
@@ -90,23 +98,28 @@ async fn recipients(
     };
     let book = visit.calls.address_entries(query).await?.entries;
     // An entry with a tag also needs its memo, which a suggestion cannot fill in.
-    let book = book.iter().map(|it| &it.entry).filter(|entry| entry.recipient.tag.is_none());
-    let book = book.map(|it| (it.recipient.chain, &it.label, it.recipient.address));
-    let allowed = visit.document().addresses().iter().map(|it| (it.chain, &it.label, it.to));
+    let book =
+        book.iter().map(|listed| &listed.entry).filter(|entry| entry.recipient.tag.is_none());
+    let book = book.map(|entry| (entry.recipient.chain, &entry.label, entry.recipient.address));
+    let allowed =
+        visit.document().addresses().iter().map(|entry| (entry.chain, &entry.label, entry.to));
     let all = allowed.take(SUGGESTIONS).chain(book).filter(|(chain, ..)| chains.contains(chain));
     Ok(all.map(|(_, label, to)| (label.clone(), to.to_string())).collect())
 }
 
 /// The idempotency key is part of the page's address, so reloading the form cannot pay twice.
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, calls) = (visit.guest.t, &visit.calls);
+    let t = visit.guest.t;
+    let calls = &visit.calls;
     let mut query = Query::parse(visit.guest.uri.query())?;
     let reference = query.text("reference").filter(|reference| !reference.is_empty());
     query.finish()?;
     let Some(reference) = reference else {
-        let fresh = format!("/console/transfer?reference=console-{:.16}", hex::encode(random()?));
+        let fresh =
+            format!("/console/transfer?reference=console-{:.16}", hex::encode(random_bytes()?));
         return Ok(Redirect::to(&fresh).into_response());
     };
+
     let query = v1::TransferQuery {
         initiator: visit.me.person.clone(),
         idempotency_key: reference.clone(),
@@ -117,9 +130,8 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         Err(failure) if failure.code() == FailureCode::Unknown => None,
         Err(failure) => return Err(failure.into()),
     };
-    let mut sources = sources(t, visit.document(), &calls.balances("").await?.balances);
-    let rules = visit.initiator_rules();
-    sources.retain(|source| visit.is_relayed_under(&rules, source.wallet.id.as_str()));
+
+    let sources = sources(&visit, &calls.balances("").await?.balances);
     let recipients = recipients(&visit, &sources).await?;
     let page = Page { t, sources, recipients, reference, existing };
     visit.show("payments", t.say("transfer.title"), &page).await

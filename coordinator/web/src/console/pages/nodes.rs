@@ -28,22 +28,23 @@ struct Node {
 }
 
 fn node(t: Text, cluster: &v1::ClusterInfo, info: &v1::NodeInfo) -> Node {
-    let (mut facts, mut remarks) = (Vec::new(), info.behind.clone());
+    let mut facts = Vec::new();
+    let mut remarks = info.behind.clone();
     if let Some(status) = &info.status {
-        facts.extend(status.policy.iter().map(|policy| {
-            Fact::new(t.say("section.policy"), t.one("nodes.version", policy.version))
-        }));
+        if let Some(policy) = &status.policy {
+            facts.push(Fact::new(t.say("section.policy"), t.one("nodes.version", policy.version)));
+        }
+        let valid_for = t.count("value.days", status.certificate_days);
         facts.extend([
             Fact::new(t.say("nodes.keys"), status.keys.len()),
-            Fact::new(
-                t.say("nodes.certificate"),
-                t.one("nodes.valid", t.count("value.days", status.certificate_days)),
-            ),
+            Fact::new(t.say("nodes.certificate"), t.one("nodes.valid", valid_for)),
             Fact::new(t.say("nodes.software"), status.software.escape_debug()),
         ]);
-        remarks.extend(
-            status.clock.iter().map(|clock| clock.fault.clone()).filter(|fault| !fault.is_empty()),
-        );
+        if let Some(clock) = &status.clock
+            && !clock.fault.is_empty()
+        {
+            remarks.push(clock.fault.clone());
+        }
     }
     facts.push(Fact::new(t.say("nodes.identity"), format!("{:.16}", hex::encode(&info.node_id))));
 
@@ -61,7 +62,8 @@ fn node(t: Text, cluster: &v1::ClusterInfo, info: &v1::NodeInfo) -> Node {
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, cluster) = (visit.guest.t, visit.calls.cluster());
+    let t = visit.guest.t;
+    let cluster = visit.calls.cluster();
     let all = cluster.nodes.len();
     let connected = cluster.nodes.iter().filter(|node| node.connected).count();
     let spare = visit.calls.spare_nodes();

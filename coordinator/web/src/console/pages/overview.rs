@@ -33,8 +33,10 @@ struct Page {
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, mut query) = (visit.guest.t, Query::parse(visit.guest.uri.query())?);
-    let (first, chart) = (query.text("from").map_or(Ok(0), |it| it.parse()), query.text("chart"));
+    let t = visit.guest.t;
+    let mut query = Query::parse(visit.guest.uri.query())?;
+    let first = query.text("from").map_or(Ok(0), |text| text.parse());
+    let chart = query.text("chart");
     query.finish()?;
     let first = first.map_err(|_| Problem::malformed("from", "from must be a whole number"))?;
 

@@ -1,13 +1,12 @@
 //! One row of the payment list: a request, or a deposit from the books.
 
-use std::collections::BTreeSet;
-
+use quorate_coordinator_store::store::search::Payment;
 use quorate_policy::labels::Labels;
 use quorate_proto::books::{Row, RowKind};
 
 use crate::console::{
     books,
-    display::{Mark, Party, Summary, Time, Tone, is_opaque},
+    display::{Mark, Party, Summary, Time, Tone, is_opaque, only},
     outgoing::{Destination, OutgoingPayment},
     rounded::Rounded,
     text::Text,
@@ -41,31 +40,38 @@ pub(super) struct PaymentRow {
 /// Returns the kind and the wallet of a payment whose transfers all go to one address of the
 /// policy's wallets.
 fn own_destination(destinations: &[Option<Destination>]) -> Option<(RowKind, &str)> {
-    let all =
-        destinations.iter().map(|it| Some((it.as_ref()?.kind, it.as_ref()?.wallet.as_deref()?)));
-    let mut all = all.collect::<Option<BTreeSet<_>>>()?;
-    all.pop_first().filter(|_| all.is_empty())
+    let mut own = Vec::new();
+    for destination in destinations {
+        let Destination { kind, wallet } = destination.as_ref()?;
+        own.push((*kind, wallet.as_deref()?));
+    }
+    only(own)
 }
 
-fn remarks(t: Text, outgoing: &OutgoingPayment) -> Vec<String> {
-    let payment = &outgoing.payment;
-    let versions = payment.versions.len();
-    let versions = (versions > 1).then(|| t.one("payments.versions", versions));
-    let conflicts = payment.conflicts_with.first().map(|_| t.say("payments.conflicts").to_owned());
-    versions.into_iter().chain(conflicts).collect()
+fn remarks(t: Text, payment: &Payment) -> Vec<String> {
+    let mut remarks = Vec::new();
+    if payment.versions.len() > 1 {
+        remarks.push(t.one("payments.versions", payment.versions.len()));
+    }
+    if !payment.conflicts_with.is_empty() {
+        remarks.push(t.say("payments.conflicts").to_owned());
+    }
+    remarks
 }
 
 impl PaymentRow {
     pub(super) fn outgoing(visit: &Visit, labels: &Labels<'_>, outgoing: OutgoingPayment) -> Self {
-        let (t, payment, transfer) = (visit.guest.t, &outgoing.payment, outgoing.transfer.as_ref());
-        let Summary { amount, recipient } = Summary::of(t, visit.document(), labels, payment);
+        let t = visit.guest.t;
+        let payment = &outgoing.payment;
+        let transfer = outgoing.transfer.as_ref();
+        let Summary { amount, recipient } = Summary::of(t, visit.document(), labels, Some(payment));
         let own = own_destination(&outgoing.destinations);
         let party = match own {
             Some((_, wallet)) => Party::Name(wallet.to_owned()),
             None if payment.chain.is_some_and(is_opaque) => {
                 Party::Name(t.say("payment.unverified").to_owned())
             }
-            None if payment.transfers.iter().any(|it| it.to.to_string() == recipient) => {
+            None if payment.transfers.iter().any(|paid| paid.to.to_string() == recipient) => {
                 Party::Address(recipient)
             }
             None if recipient.is_empty() => Party::Name(t.say("payment.unknown").to_owned()),
@@ -80,12 +86,15 @@ impl PaymentRow {
             is_credit: false,
             party,
             marks: Vec::new(),
-            obstacle: transfer.and_then(|it| transfer_status::obstacle(t, it)),
+            obstacle: transfer.and_then(|transfer| transfer_status::obstacle(t, transfer)),
             transaction: None,
             amount: Rounded::new(if payment.transfers.is_empty() { "" } else { &amount }),
-            received: outgoing.received.as_ref().map(|it| Rounded::new(&it.amount_text)),
+            received: outgoing
+                .received
+                .as_ref()
+                .map(|received| Rounded::new(&received.amount_text)),
             state: transfer_status::mark(t, payment.state, transfer),
-            remarks: remarks(t, &outgoing),
+            remarks: remarks(t, payment),
             wallet: outgoing.sender_wallet,
             reference: outgoing.payment.idempotency_key,
             note: outgoing.payment.note,
@@ -93,8 +102,7 @@ impl PaymentRow {
     }
 
     pub(super) fn incoming(visit: &Visit, row: Row) -> Self {
-        let (t, asset) = (visit.guest.t, books::asset(&row.chain, &row.asset));
-        let hash = row.transaction_hash.as_deref();
+        let t = visit.guest.t;
         Self {
             time: Time::at(row.time_ms),
             is_incoming: true,
@@ -104,7 +112,7 @@ impl PaymentRow {
             obstacle: None,
             reference: String::new(),
             note: t.one("payments.block", row.block),
-            transaction: hash.map(|it| TransactionLink::new(visit, asset.map(|it| it.0), it)),
+            transaction: books::transaction(visit, &row),
             amount: books::format(visit, &row, row.amount, Rounded::change),
             received: None,
             state: match row.kind {

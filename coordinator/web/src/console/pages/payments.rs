@@ -4,16 +4,16 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use axum::http::StatusCode;
-use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::{state::State, store::search::Search};
-use quorate_policy::{document::Document, labels::Labels, time::Period};
+use quorate_policy::{document::Document, time::Period};
 
 use super::payment_row::PaymentRow;
 use crate::{
     console::{
         books,
         display::{self, Fact, Party, Time},
-        filter::{Direction, FieldError, Filter},
+        filter::{Direction, Filter},
+        form::FieldError,
         incoming, outgoing, search_text,
         text::Text,
         timeline::{ListPage, ListPosition},
@@ -54,7 +54,8 @@ struct Page<'a> {
 
 fn assets(document: &Document) -> Vec<Fact> {
     let choice = |(chain, asset)| {
-        let (name, network) = (display::asset(document, chain, asset), display::network(chain));
+        let name = display::asset(document, chain, asset);
+        let network = display::network(chain);
         Fact::new(format!("{name} ({network})"), format!("{chain}/{asset}"))
     };
     display::assets(document).into_iter().map(choice).collect()
@@ -84,11 +85,12 @@ async fn requests(
         let found = visit.calls.search(search.clone()).await?;
         let payments = outgoing::load(visit, found.payments).await?;
 
-        let labels = Labels::new(visit.document()).with_address_book(clock::now_ms());
-        let listed = found.places.into_iter().zip(payments);
-        let listed = listed.filter(|(_, it)| !(hides_sweeps && it.is_routine_sweep()));
-        let row = |it| PaymentRow::outgoing(visit, &labels, it);
-        page.entries.extend(listed.map(|(place, it)| (ListPosition::from(place), row(it))));
+        let labels = visit.labels();
+        for (position, payment) in found.places.into_iter().zip(payments) {
+            if !(hides_sweeps && payment.is_routine_sweep()) {
+                page.entries.push((position.into(), PaymentRow::outgoing(visit, &labels, payment)));
+            }
+        }
 
         page.next = found.next.map(ListPosition::from);
         let is_short = found.next.is_some() && page.entries.len() < usize::from(ROWS);
@@ -101,35 +103,45 @@ async fn requests(
     Ok(page)
 }
 
-/// Returns one page, and whether all meanings of the search text were searched.
-async fn find(
-    visit: &Arc<Visit>,
-    filter: &Filter,
-) -> Result<(ListPage<PaymentRow>, bool), Problem> {
-    let read = || {
-        let search = filter.search(visit.document(), ROWS.into())?;
-        Ok((search, filter.direction()?, filter.hides_sweeps()?, filter.after()?))
-    };
-    let (mut search, direction, hides_sweeps, after) =
-        read().map_err(|fault: FieldError| fault.problem(visit.guest.t))?;
-    let is_complete = search_text::widen(visit, &mut search).await?;
-    let deposits = match direction {
-        Some(Direction::Outgoing) => ListPage::empty(),
-        _ => {
-            incoming::search(visit, &search, after, |row| PaymentRow::incoming(visit, row)).await?
+impl Page<'_> {
+    /// Fills in the rows that the filter selects.
+    async fn load_rows(&mut self, visit: &Arc<Visit>) -> Result<(), Problem> {
+        let problem = |error: FieldError| error.problem(visit.guest.t);
+        let mut search = self.filter.search(visit.document(), ROWS.into()).map_err(problem)?;
+        let direction = self.filter.direction().map_err(problem)?;
+        let hides_sweeps = self.filter.hides_sweeps().map_err(problem)?;
+        let after = self.filter.after().map_err(problem)?;
+
+        let is_complete = search_text::widen(visit, &mut search).await?;
+        let deposits = match direction {
+            Some(Direction::Outgoing) => ListPage::empty(),
+            _ => {
+                incoming::search(visit, &search, after, |row| PaymentRow::incoming(visit, row))
+                    .await?
+            }
+        };
+        let requests = match direction {
+            Some(Direction::Incoming) => ListPage::empty(),
+            _ => requests(visit, search, hides_sweeps).await?,
+        };
+
+        let found = requests.merge(deposits, ROWS.into());
+        self.is_too_broad = !is_complete;
+        self.rows = found.entries.into_iter().map(|(_, row)| row).collect();
+        self.next = found.next;
+        if found.is_partial {
+            self.searched_to = found.next.map(|position| Time::at(position.time_ms));
         }
-    };
-    let requests = match direction {
-        Some(Direction::Incoming) => ListPage::empty(),
-        _ => requests(visit, search, hides_sweeps).await?,
-    };
-    Ok((requests.merge(deposits, ROWS.into()), is_complete))
+        Ok(())
+    }
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, document) = (visit.guest.t, visit.document());
+    let t = visit.guest.t;
+    let document = visit.document();
     let filter = Filter::read(visit.guest.uri.query())?;
     let books = visit.calls.books_status().await?;
+    let labels = document.addresses().iter().map(|entry| entry.label.as_str());
 
     let mut page = Page {
         t,
@@ -143,27 +155,15 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         wallets: document.wallets().keys().map(|id| Fact::new(id, id)).collect(),
         states: State::ALL.map(|state| state_choice(t, state)).into(),
         assets: assets(document),
-        labels: document
-            .addresses()
-            .iter()
-            .take(LABELS)
-            .map(|entry| entry.label.as_str())
-            .collect(),
+        labels: labels.take(LABELS).collect(),
         fault: None,
         rows: Vec::new(),
         searched_to: None,
         next: None,
     };
 
-    let status = match find(&visit, &page.filter).await {
-        Ok((found, is_complete)) => {
-            page.is_too_broad = !is_complete;
-            page.rows = found.entries.into_iter().map(|(_, row)| row).collect();
-            page.searched_to =
-                found.next.filter(|_| found.is_partial).map(|at| Time::at(at.time_ms));
-            page.next = found.next;
-            StatusCode::OK
-        }
+    let status = match page.load_rows(&visit).await {
+        Ok(()) => StatusCode::OK,
         // Render the page anyway, so that the form keeps its input.
         Err(problem) if visit.guest.wants_page() => {
             page.fault = Some(problem.detail().to_owned());

@@ -7,6 +7,7 @@ use quorate_policy::{
     compare::describe,
     document::{self, Document, Effect},
 };
+use quorate_proto::v1::Suspended;
 
 use super::{
     freeze::{Veto, vetoes},
@@ -16,7 +17,7 @@ use crate::{
     console::{
         changes::{Changes, Wording},
         display::{self, Fact, Mark, Time, Tone},
-        enrolment, internal, proposals,
+        enrolment, internal,
         quorum::{self, Quorum},
         run_blocking,
         text::Text,
@@ -95,7 +96,8 @@ fn rules(t: Text, document: &Document) -> Vec<Rule> {
     let listed = |part: &str, id: &str, effect: Mark| {
         let entry = entries.iter().find(|entry| entry.part == part && entry.name == id)?;
         let wording = Wording::new(t, document, document, entry);
-        let (mut facts, mut gist) = (Vec::new(), Vec::new());
+        let mut facts = Vec::new();
+        let mut gist = Vec::new();
         for field in &entry.fields {
             let fact = Fact::new(t.name("key", field.key), wording.values(field.key, &field.after));
             if SUMMARY_KEYS.contains(&field.key) {
@@ -121,15 +123,16 @@ fn rules(t: Text, document: &Document) -> Vec<Rule> {
 }
 
 fn person(visit: &Visit, person: &document::Person) -> Person {
-    let (t, document) = (visit.guest.t, visit.document());
+    let t = visit.guest.t;
+    let document = visit.document();
     let credentials = person.credentials.iter().map(|(id, key)| {
-        let counts = document.credential(person.id.as_str(), id.as_str()).is_some();
+        let is_in_force = document.credential(person.id.as_str(), id.as_str()).is_some();
         let kind = t.name("credential", key.kind());
         let name = match id.as_str() {
             "key" | "passkey" => kind.to_owned(),
             _ => t.fill("credential.named", &[&kind, id]),
         };
-        if counts { name } else { t.one("credential.suspended", name) }
+        if is_in_force { name } else { t.one("credential.suspended", name) }
     });
     Person {
         id: person.id.to_string(),
@@ -142,19 +145,17 @@ fn person(visit: &Visit, person: &document::Person) -> Person {
 
 /// Lists the suspended credentials, each with the record id by which a policy reinstates it.
 fn suspensions(visit: &Visit) -> Vec<Fact> {
-    let all = visit.calls.suspended_in_policy().into_iter();
-    all.map(|one| Fact::new(format!("{}/{}", one.person, one.credential), hex::encode(&one.record)))
-        .collect()
-}
-
-pub(super) fn may_withdraw(visit: &Visit) -> bool {
-    let document = visit.document();
-    proposals::may_propose(visit) && visit.me.is_admitted(document, &document.authority().tighten)
+    let fact = |Suspended { person, credential, record, .. }| {
+        Fact::new(format!("{person}/{credential}"), hex::encode(record))
+    };
+    visit.calls.suspended_in_policy().into_iter().map(fact).collect()
 }
 
 fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
-    let (t, document) = (visit.guest.t, visit.document());
-    let (authority, info) = (document.authority(), visit.calls.policy(0)?);
+    let t = visit.guest.t;
+    let document = visit.document();
+    let authority = document.authority();
+    let info = visit.calls.policy(0)?;
     let proposed = quorums.iter().filter(|quorum| quorum.collection.proposal().is_some());
     Ok(Page {
         t,
@@ -165,7 +166,7 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
         pending: pending(visit)?,
         items: proposed.map(|quorum| Item::of_quorum(t, quorum)).collect(),
         rules: rules(t, document),
-        people: document.people().values().map(|one| person(visit, one)).collect(),
+        people: document.people().values().map(|enrolled| person(visit, enrolled)).collect(),
         suspensions: suspensions(visit),
         authority: [
             Fact::new(t.say("policy.tighten"), display::clause(t, &authority.tighten)),
@@ -174,14 +175,15 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
             Fact::new(t.say("freeze.lift"), display::clause(t, &authority.unfreeze)),
         ],
         has_safe_meanings: document.has_safe_meanings(),
-        governs: proposals::may_propose(visit),
-        may_withdraw: may_withdraw(visit),
+        governs: visit.may_propose(),
+        may_withdraw: visit.may_withdraw(),
         vetoes: vetoes(visit),
     })
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (quorums, asking) = (quorum::open(&visit).await?, Arc::clone(&visit));
+    let quorums = quorum::open(&visit).await?;
+    let asking = Arc::clone(&visit);
     let page = run_blocking(move || page(&asking, &quorums)).await??;
     visit.show("policy", page.t.say("section.policy"), &page).await
 }

@@ -55,10 +55,8 @@ struct EntryView {
 }
 
 pub(super) fn author(t: Text, proposal: &Proposal) -> String {
-    t.one(
-        if proposal.invitee.is_some() { "proposal.invited" } else { "proposal.by" },
-        &proposal.author,
-    )
+    let key = if proposal.invitee.is_some() { "proposal.invited" } else { "proposal.by" };
+    t.one(key, &proposal.author)
 }
 
 /// Lists what a policy version cancels, apart from a pending version.
@@ -75,7 +73,8 @@ fn cancels(visit: &Visit, new: &Document, other_proposals: usize) -> Vec<String>
 }
 
 fn entry_view(visit: &Visit, entry: &AddressListEntry) -> EntryView {
-    let (t, recipient) = (visit.guest.t, &entry.recipient);
+    let t = visit.guest.t;
+    let recipient = &entry.recipient;
     let asset = |asset: &_| display::asset(visit.document(), recipient.chain, *asset);
     let mut details =
         vec![display::network(recipient.chain), t.list(entry.assets.iter().map(asset))];
@@ -95,7 +94,8 @@ async fn addition_view(visit: &Visit, text: &str) -> Result<AdditionView, Proble
         return Err(internal("a stored proposal is a removal"));
     };
     let t = visit.guest.t;
-    let mut entries: Vec<_> = addition.entries.iter().map(|it| entry_view(visit, it)).collect();
+    let mut entries: Vec<_> =
+        addition.entries.iter().map(|entry| entry_view(visit, entry)).collect();
     for warning in visit.calls.address_warnings(addition.entries).await? {
         let key = match warning.kind {
             WarningKind::SimilarLabel => "proposal.similar_label",
@@ -110,8 +110,12 @@ async fn addition_view(visit: &Visit, text: &str) -> Result<AdditionView, Proble
     }
     // Entries with warnings come first, so that a long list cannot bury them.
     entries.sort_by_key(|entry| entry.warnings.is_empty());
-    let restores = (!addition.restores.is_empty()).then(|| t.say("proposal.restores").to_owned());
-    Ok(AdditionView { warnings: restores.into_iter().collect(), entries })
+
+    let mut warnings = Vec::new();
+    if !addition.restores.is_empty() {
+        warnings.push(t.say("proposal.restores").to_owned());
+    }
+    Ok(AdditionView { warnings, entries })
 }
 
 fn page(visit: &Visit, quorum: Quorum, text: String, others: usize) -> Result<Page, Problem> {
@@ -119,7 +123,11 @@ fn page(visit: &Visit, quorum: Quorum, text: String, others: usize) -> Result<Pa
     let mut page = Page {
         t,
         title: String::new(),
-        author: quorum.collection.proposal().map(|it| author(t, it)).unwrap_or_default(),
+        author: quorum
+            .collection
+            .proposal()
+            .map(|proposal| author(t, proposal))
+            .unwrap_or_default(),
         withdraws: false,
         cancels: Vec::new(),
         changes: None,
@@ -145,7 +153,8 @@ fn page(visit: &Visit, quorum: Quorum, text: String, others: usize) -> Result<Pa
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (id, mut open) = (visit.id()?, quorum::open(&visit).await?);
+    let id = visit.id()?;
+    let mut open = quorum::open(&visit).await?;
     open.retain(|quorum| quorum.collection.proposal().is_some());
     let others = open.len().saturating_sub(1);
     let Some(quorum) = open.into_iter().find(|quorum| quorum.collection.id == id) else {
@@ -154,7 +163,8 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         let next = if added.is_some() { "/console/addresses" } else { "/console/policy" };
         return Ok(Redirect::to(next).into_response());
     };
-    let (text, asking) = (visit.calls.proposal_text(id).await?, Arc::clone(&visit));
+    let text = visit.calls.proposal_text(id).await?;
+    let asking = Arc::clone(&visit);
     let mut page = run_blocking(move || page(&asking, quorum, text, others)).await??;
     if matches!(page.quorum.collection.subject, Subject::Addition { .. }) {
         page.addition = Some(addition_view(&visit, &page.text).await?);

@@ -71,8 +71,10 @@ impl RecipientHistory {
             ..Self::default()
         };
         for other in &found.payments {
+            if other.versions.iter().any(|version| version.id == payment.id) {
+                continue;
+            }
             let list = match statuses.get(&other.id) {
-                _ if other.versions.iter().any(|version| version.id == payment.id) => continue,
                 Some(status) => match status.state() {
                     Some(TransferState::Final) => &mut history.paid,
                     Some(TransferState::Waiting | TransferState::Approved) => continue,
@@ -87,11 +89,15 @@ impl RecipientHistory {
                 let moves_funds = display::is_payment(transfer.kind) && !transfer.amount.is_zero();
                 moves_funds && transfer.asset == asked.asset && pays(transfer, asked.to)
             });
-            list.extend(received.map(|transfer| EarlierPayment {
-                id: other.id,
-                amount: Rounded::new(&format_amount(document, chain, asked.asset, transfer.amount)),
-                time: Time::at(other.created_ms),
-            }));
+            if let Some(transfer) = received {
+                let amount =
+                    Rounded::new(&format_amount(document, chain, asked.asset, transfer.amount));
+                list.push(EarlierPayment {
+                    id: other.id,
+                    amount,
+                    time: Time::at(other.created_ms),
+                });
+            }
         }
         Ok(Some(history))
     }

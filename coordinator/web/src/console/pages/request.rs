@@ -1,44 +1,34 @@
 //! The page of one request: its content, its status, and the buttons to approve or reject it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    slice,
-    sync::Arc,
-};
+use std::{slice, sync::Arc};
 
 use askama::Template;
-use quorate_coordinator_engine::{api::Usage, clock};
+use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::{
     state::State,
     store::{Record, RequestId, search::Payment},
 };
-use quorate_policy::{
-    chain::{Asset, Chain},
-    document::{Document, Scope, units::format::format_amount},
-    evaluate::Code,
-    ledger::ScopeKey,
-    limit_counter::{CountedQuantity, LimitDemand},
-    payload::{Payload, RoundKey},
-};
+use quorate_policy::payload::{Payload, RoundKey};
 use quorate_proto::{
     states::{Stateful as _, TransferState},
-    v1::{self, BudgetStatus, TransferClosing},
+    v1::{self, TransferClosing},
 };
 
 use super::{
     budgets::BudgetRow,
     funds::Funds,
     inbox::deadline_ms,
+    limit_usage::{self, LimitUsage},
     recipient_history::RecipientHistory,
     recipient_warnings,
     review::Review,
     versions::{self, VersionRow},
+    votes::{self, Vote},
 };
 use crate::console::{
-    display::{self, Fact, Mark, Time, Tone},
-    rejection::{self, MAX_REASON},
+    display::{Fact, Mark, Time},
+    rejection::MAX_REASON,
     retries::{KeyLookup, RetryOffer, is_reported_unpaid},
-    rounded::Rounded,
     text::Text,
     transfer_status::{self, Progress, TransactionLink},
     visit::{Outcome, Visit},
@@ -69,7 +59,7 @@ struct Page<'a> {
     times: Vec<(&'static str, Time)>,
     budgets: Vec<BudgetRow>,
     expiry: Time,
-    limits: Vec<Limit>,
+    limits: Vec<LimitUsage>,
     funds: Option<Funds>,
     history: Option<RecipientHistory>,
     may_approve: bool,
@@ -90,187 +80,24 @@ impl Page<'_> {
     }
 }
 
-struct Vote<'a> {
-    person: &'a str,
-    decision: Mark,
-    time: Time,
-    reason: Option<String>,
-}
-
-struct Limit {
-    name: String,
-    percent_before: usize,
-    percent_after: usize,
-    amounts: [(&'static str, Rounded); 3],
-}
-
-fn groups(record: &Record) -> impl Iterator<Item = &v1::GroupNeed> {
-    let needs = record.status.needs.iter().filter(|_| record.state == State::Announced);
-    needs.flat_map(|needs| &needs.groups)
-}
-
-/// Explains why a request is waiting, or how it ended.
-fn why(t: Text, record: &Record, is_raw: bool, budgets: &[BudgetStatus]) -> Vec<Fact> {
-    let status = &record.status;
-    if record.state == State::Released && is_raw {
-        return vec![Fact::new(
-            t.one("request.signed_by", t.list(&status.signers)),
-            t.say("request.broadcast"),
-        )];
-    }
-
-    // These lines replace the budgets' own reasons, unless those say why nobody can approve.
-    let is_approvable = groups(record).next().is_some();
-    let exceeded = budgets.iter().filter(|it| it.is_exceeded && !it.is_hard_cap && is_approvable);
-    let exceeded = BTreeSet::from_iter(exceeded.map(|it| it.budget.as_str()));
-    let over_budget = exceeded
-        .iter()
-        .map(|id| Fact::new(t.one("budget.exceeds", id), t.say("budget.exceeds_lead")));
-
-    let missing = groups(record).map(|need| {
-        Fact::new(
-            t.fill("request.progress", &[&need.have, &need.min, &need.group]),
-            display::candidates(t, &need.candidates),
-        )
-    });
-
-    let reasons = status.reasons.iter().filter_map(|reason| {
-        let is = |code: Code| reason.code == code.as_str();
-        if is(Code::Limit) && exceeded.contains(reason.rule.as_str()) {
-            return None;
-        }
-        // For these codes the page already shows the details in the reader's language.
-        let detail = if is(Code::Delay) || is(Code::Rejected) || is(Code::Frozen) {
-            ""
-        } else {
-            &reason.message
-        };
-        if super::review::is_from_gate(reason) {
-            return Some(Fact::new(t.say("request.gate"), detail));
-        }
-        let outdated = is(Code::ApprovalIgnored)
-            && !status.approvals.iter().any(|vote| is_missing(record, &vote.person));
-        (!is(Code::ApprovalsMissing) && !outdated)
-            .then(|| Fact::new(t.name("reason", &reason.code), detail))
-    });
-
-    // The request of a transfer fails while the transfer may be paid.
-    let failure = status.failure.iter().filter(|_| is_raw);
-    let failure = failure.map(|failure| Fact::new(t.say("request.failure"), &failure.message));
-    over_budget.chain(missing).chain(reasons).chain(failure).collect()
-}
-
-/// Returns whether a group still lacks this person's approval.
-fn is_missing(record: &Record, person: &String) -> bool {
-    groups(record).any(|need| need.candidates.contains(person))
-}
-
-/// Returns each person's latest vote.
-fn votes(t: Text, record: &Record) -> Vec<Vote<'_>> {
-    let mut reasons =
-        BTreeMap::from_iter(record.approvals.iter().filter_map(|it| rejection::reason_of(it)));
-    let votes = record.status.approvals.iter().filter_map(|vote| {
-        let (tone, key) = match vote.decision.as_str() {
-            "approve" if is_missing(record, &vote.person) => (Tone::Calm, "request.void"),
-            "approve" => (Tone::Good, "request.approved"),
-            "reject" => (Tone::Bad, "request.rejected"),
-            _ => return None,
-        };
-        Some((
-            &vote.person,
-            Vote {
-                person: &vote.person,
-                decision: tone.says(t.say(key)),
-                time: Time::at(vote.issued_ms),
-                reason: if vote.decision == "reject" { reasons.remove(&vote.person) } else { None },
-            },
-        ))
-    });
-    BTreeMap::from_iter(votes).into_values().collect()
-}
-
 fn times(t: Text, record: &Record) -> Vec<(&'static str, Time)> {
-    let (status, now_ms) = (&record.status, clock::now_ms());
+    let status = &record.status;
+    let now_ms = clock::now_ms();
     let mut times = Vec::new();
     if record.state.is_final() {
         times.push((t.say("request.ended"), Time::at(status.updated_ms)));
     } else {
-        let from_ms = status.needs.as_ref().map_or(0, |needs| needs.not_before_ms);
-        times.extend(
-            (from_ms > now_ms).then(|| (t.say("request.not_before"), Time::until(from_ms))),
-        );
+        if let Some(needs) = &status.needs
+            && needs.not_before_ms > now_ms
+        {
+            times.push((t.say("request.not_before"), Time::until(needs.not_before_ms)));
+        }
         times.push((t.say("inbox.expires"), Time::until(deadline_ms(record))));
     }
-    times.extend(
-        (status.booked_until_ms > now_ms)
-            .then(|| (t.say("request.booked"), Time::at(status.booked_until_ms))),
-    );
-    times
-}
-
-/// Maps the scope text of each limit counter that a payment can affect to its scope and asset.
-fn scopes(payment: &Payment, chain: Chain) -> BTreeMap<String, (Scope, Option<Asset>)> {
-    let mut all = BTreeMap::new();
-    let fee = (Asset::Native, None);
-    for (asset, to) in payment.transfers.iter().map(|one| (one.asset, Some(one.to))).chain([fee]) {
-        all.insert(ScopeKey::Asset { chain, asset }.to_string(), (Scope::Asset, Some(asset)));
-        for asset in [Some(asset), None] {
-            all.extend(to.map(|to| {
-                (
-                    ScopeKey::Destination { chain, to, asset }.to_string(),
-                    (Scope::Destination, asset),
-                )
-            }));
-            all.extend(payment.wallet.parse().map(|wallet| {
-                (ScopeKey::Wallet { wallet, asset }.to_string(), (Scope::Wallet, asset))
-            }));
-        }
+    if status.booked_until_ms > now_ms {
+        times.push((t.say("request.booked"), Time::at(status.booked_until_ms)));
     }
-    all
-}
-
-fn limits(
-    t: Text,
-    document: &Document,
-    payment: &Payment,
-    used: &[(LimitDemand, Usage)],
-) -> Vec<Limit> {
-    let Some(chain) = payment.chain else {
-        return Vec::new();
-    };
-
-    let scopes = scopes(payment, chain);
-    let limit = |(metered, usage): &(LimitDemand, Usage)| {
-        let LimitDemand { meter, asked, limit, .. } = metered;
-        let (scope, asset) = scopes.get(meter.scope())?;
-        let said = |amount| match (meter.counted(), asset) {
-            (CountedQuantity::Amounts, Some(asset)) => {
-                format_amount(document, chain, *asset, amount)
-            }
-            _ => t.count("value.payments", amount),
-        };
-
-        let percent =
-            |left| (0..100).filter(|part| limit.scaled_floor(*part, 100) >= Some(left)).count();
-        let left = usage.left(*limit);
-        let after = usage.left_after(*asked, *limit);
-        Some(Limit {
-            name: t.fill(
-                "value.limit_in",
-                &[
-                    &said(*limit),
-                    &t.name("scope", scope.as_str()),
-                    &display::period(t, meter.window()),
-                ],
-            ),
-            percent_before: percent(left),
-            percent_after: percent(after),
-            amounts: [("request.left", left), ("request.uses", *asked), ("request.remains", after)]
-                .map(|(key, amount)| (t.say(key), Rounded::new(&said(amount)))),
-        })
-    };
-
-    used.iter().filter_map(limit).collect()
+    times
 }
 
 fn other_transactions(
@@ -301,15 +128,36 @@ async fn closing_of(
     visit: &Visit,
     transfer: Option<&v1::TransferStatus>,
 ) -> Result<TransferClosing, v1::Failure> {
-    let Some(transfer) = transfer.filter(|it| it.is(TransferState::Unknown)) else {
+    let Some(transfer) = transfer.filter(|transfer| transfer.is(TransferState::Unknown)) else {
         return Ok(TransferClosing::default());
     };
     let transfer_id = transfer.transfer_id.clone();
     visit.calls.transfer_closing(v1::TransferQuery { transfer_id, ..Default::default() }).await
 }
 
+/// Returns the conflict key of a transfer that is reported as unpaid.
+fn key_lookup(t: Text, review: &Review, closing: &TransferClosing) -> Option<KeyLookup> {
+    if !is_reported_unpaid(closing) {
+        return None;
+    }
+    Some(KeyLookup::new(t, review.chain?, &RoundKey::parse(&closing.conflict_key).ok()?))
+}
+
+fn inherited_approvers(t: Text, payment: &Payment) -> Option<String> {
+    let version = payment.own_version()?;
+    if version.approvals_from.is_some() { versions::approvers(t, version) } else { None }
+}
+
+/// Returns the most urgent other request that waits for this approver.
+fn next_request(visit: &Visit, waiting: &[Arc<Record>], shown: RequestId) -> Option<RequestId> {
+    let others = waiting.iter().filter(|other| other.id != shown && visit.is_asked(&other.status));
+    others.min_by_key(|other| (deadline_ms(other), other.id)).map(|other| other.id)
+}
+
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, calls, document) = (visit.guest.t, &visit.calls, visit.document());
+    let t = visit.guest.t;
+    let calls = &visit.calls;
+    let document = visit.document();
     let id = RequestId::from_bytes(visit.id()?);
     let record = calls.record(id).await?;
     let mut review = Review::load(&visit, &record).await?;
@@ -317,14 +165,15 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         Some(Payload::Transfer(_)) => calls.transfers_by_id(vec![id]).await?.remove(&id),
         _ => None,
     };
-    let mut received = calls.received_amounts(transfer.iter().map(|_| id).collect()).await?;
     let transfer = transfer.as_ref();
+    let transfer_ids = if transfer.is_some() { vec![id] } else { Vec::new() };
+    let received = calls.received_amounts(transfer_ids).await?.remove(&id);
+    let is_retry = review.retry().is_some();
 
     let waiting = calls.waiting_requests();
     let is_open = record.state == State::Announced;
     // The request of a transfer or retry stays open while the relayer pays it.
-    let is_approved_retry =
-        is_open && review.retry().is_some() && waiting.iter().all(|other| other.id != id);
+    let is_approved_retry = is_open && is_retry && waiting.iter().all(|other| other.id != id);
     let is_asked = is_open && visit.is_asked(&record.status);
     let waits = is_open && !is_approved_retry && transfer.is_none_or(transfer_status::is_unsigned);
 
@@ -336,28 +185,23 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let used = if waits { calls.limits_used(&record).await? } else { Vec::new() };
     let budgets = if waits { calls.budgets(Some(id)).await?.budgets } else { Vec::new() };
     // Beside a retry, "no payment found" would read as evidence that its transfer is unpaid.
-    let (funds, history) = match payment.filter(|_| waits && review.retry().is_none()) {
-        Some(payment) => (
+    let (funds, history) = match payment {
+        Some(payment) if waits && !is_retry => (
             Funds::load(&visit, &review.selector, payment).await?,
             RecipientHistory::load(&visit, payment).await?,
         ),
-        None => (None, None),
+        _ => (None, None),
     };
 
-    let mut why = why(t, &record, transfer.is_none() && review.retry().is_none(), &budgets);
-    if !is_asked && is_missing(&record, &visit.me.person) {
+    let mut why = votes::explain(t, &record, transfer.is_none() && !is_retry, &budgets);
+    if !is_asked && votes::is_missing(&record, &visit.me.person) {
         why.push(Fact::new(t.say("request.no_passkey"), "quorate approve"));
     }
 
-    let is_done =
-        is_approved_retry || (review.retry().is_some() && record.state == State::Released);
+    let is_done = is_approved_retry || (is_retry && record.state == State::Released);
     let state = if is_done { State::Approved } else { record.state };
-    let others = waiting.iter().filter(|other| other.id != id && visit.is_asked(&other.status));
-    let next = others.min_by_key(|other| (deadline_ms(other), other.id)).map(|other| other.id);
-    let version = payment.and_then(Payment::own_version);
 
     let closing = closing_of(&visit, transfer).await?;
-    let key = RoundKey::parse(&closing.conflict_key).ok().filter(|_| is_reported_unpaid(&closing));
     let reject = if waits || is_asked {
         Some(t.say("request.reject"))
     } else {
@@ -369,29 +213,30 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         review: &review,
         state: transfer_status::mark(t, state, transfer),
         why,
-        votes: votes(t, &record),
-        inherited_approvers: version
-            .filter(|it| it.approvals_from.is_some())
-            .and_then(|it| versions::approvers(t, it)),
-        progress: transfer.and_then(|it| Progress::new(t, document, it, &closing)),
-        lookup: review.chain.zip(key).map(|(chain, key)| KeyLookup::new(t, chain, &key)),
-        retry_offer: transfer.and_then(|it| RetryOffer::new(&visit, it, &closing)),
-        received: received.remove(&id).map(|it| it.amount_text),
-        transaction: payment.and_then(|it| transfer_status::transaction(&visit, it, transfer)),
+        votes: votes::latest(t, &record),
+        inherited_approvers: payment.and_then(|payment| inherited_approvers(t, payment)),
+        progress: transfer.and_then(|transfer| Progress::new(t, document, transfer, &closing)),
+        lookup: key_lookup(t, &review, &closing),
+        retry_offer: transfer.and_then(|transfer| RetryOffer::new(&visit, transfer, &closing)),
+        received: received.map(|received| received.amount_text),
+        transaction: payment
+            .and_then(|payment| transfer_status::transaction(&visit, payment, transfer)),
         other_transactions: other_transactions(&visit, &review, transfer),
         transfers: transfers_of(review.payload.as_ref()),
-        versions: payment.map(|it| versions::rows(t, document, it)).unwrap_or_default(),
-        conflicts: payment.map(|it| it.conflicts_with.as_slice()).unwrap_or_default(),
+        versions: payment.map(|payment| versions::rows(&visit, payment)).unwrap_or_default(),
+        conflicts: payment.map(|payment| payment.conflicts_with.as_slice()).unwrap_or_default(),
         // A signed transaction can be paid after its transfer has expired.
         times: if is_open && !waits { Vec::new() } else { times(t, &record) },
-        budgets: budgets.iter().map(|it| BudgetRow::new(t, it)).collect(),
+        budgets: budgets.iter().map(|budget| BudgetRow::new(t, budget)).collect(),
         expiry: Time::at(deadline_ms(&record)),
-        limits: payment.map(|it| limits(t, document, it, &used)).unwrap_or_default(),
+        limits: payment
+            .map(|payment| limit_usage::rows(t, document, payment, &used))
+            .unwrap_or_default(),
         funds,
         history,
-        may_approve: review.reading.allows_approval && is_asked,
+        may_approve: review.signed_summary.allows_approval && is_asked,
         reject,
-        next: next.filter(|_| !is_asked),
+        next: if is_asked { None } else { next_request(&visit, &waiting, id) },
     };
     visit.show("payments", &review.summary.sentence(t), &page).await
 }

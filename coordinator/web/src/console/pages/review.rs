@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::store::{Record, RequestId, search::Payment};
 use quorate_policy::{
     chain::{Asset, Chain},
@@ -41,11 +40,11 @@ pub(super) struct Review {
     pub(super) payment: Option<Payment>,
     pub(super) payload: Option<Payload>,
     pub(super) summary: Summary,
-    pub(super) reading: SignedSummary,
+    pub(super) signed_summary: SignedSummary,
     /// The network and the fee, worded as at the end of a transfer's headline.
     terms: String,
-    /// The recipient of a plain payment, and its label in the policy.
-    recipient: Option<(String, Option<String>)>,
+    /// Only for a plain payment.
+    recipient: Option<Recipient>,
     pub(super) rows: Vec<Row>,
     /// The reason for which the risk gate asks for approvals.
     pub(super) gate_reason: Option<String>,
@@ -57,6 +56,12 @@ pub(super) struct Review {
     pub(super) warnings: Vec<RecipientNote>,
     /// Whether warnings may be missing.
     pub(super) is_unchecked: bool,
+}
+
+struct Recipient {
+    address: String,
+    /// Its label in the policy.
+    label: Option<String>,
 }
 
 pub(super) struct Row {
@@ -72,9 +77,9 @@ fn quotes(line: &str, text: &str) -> bool {
     spaced(line).contains(&spaced(text))
 }
 
-async fn reading(visit: &Visit, record: &Record) -> SignedSummary {
+async fn signed_summary(visit: &Visit, record: &Record) -> SignedSummary {
     match visit.calls.summaries(record.id).await {
-        Ok(readings) => SignedSummary::new(visit.guest.t, &readings),
+        Ok(summaries) => SignedSummary::new(visit.guest.t, &summaries),
         // It does not decode, or its wallet or initiator is no longer in the policy.
         Err(_) => SignedSummary {
             details: record.status.intent_lines.clone(),
@@ -89,7 +94,7 @@ pub(super) fn is_from_gate(reason: &v1::Reason) -> bool {
 }
 
 /// Returns the transfer that a payload asks for or retries.
-pub(super) fn transfer_in(payload: &Payload) -> Option<TransferIntent> {
+fn transfer_in(payload: &Payload) -> Option<TransferIntent> {
     match payload {
         Payload::Transfer(transfer) => Some(transfer.clone()),
         Payload::Retry(retry) => TransferIntent::decode(&retry.transfer.intent().raw_tx).ok(),
@@ -103,77 +108,86 @@ fn is_plain_payment(chain: Chain, intent: &Intent, transaction: &Transaction) ->
         && !is_message(chain.family(), &intent.raw_tx)
 }
 
+/// Lists the fields of a request that have a value.
+fn rows(
+    t: Text,
+    intent: &Intent,
+    payload: Option<&Payload>,
+    fee: String,
+    summary: &SignedSummary,
+) -> Vec<Row> {
+    // The key of a retry is generated; approvers know the payment by that of its transfer.
+    let reference = match payload {
+        Some(Payload::Retry(retry)) => &retry.transfer.intent().idempotency_key,
+        _ => &intent.idempotency_key,
+    };
+    let memo = payload.and_then(transfer_in).map(|transfer| transfer.memo);
+    let fields = [
+        ("payment.wallet", intent.wallet.clone()),
+        ("key.chain", display::network_named(&intent.chain)),
+        ("payment.max_fee", fee),
+        ("payment.memo", memo.unwrap_or_default()),
+        ("payment.initiator", intent.initiator.clone()),
+        ("payment.note", intent.note.clone()),
+        ("payment.reference", reference.clone()),
+    ];
+
+    let rows = fields.into_iter().filter(|(_, value)| !value.is_empty()).map(|(key, value)| {
+        let is_quoted = summary.details.iter().any(|line| quotes(line, &value));
+        Row { name: t.say(key), value, is_quoted }
+    });
+    rows.collect()
+}
+
 impl Review {
     pub(super) async fn load(visit: &Visit, record: &Record) -> Result<Self, Problem> {
-        let (t, document) = (visit.guest.t, visit.document());
+        let t = visit.guest.t;
+        let document = visit.document();
         let signed = SignedIntent::decode(&record.status.signed_intent).map_err(internal)?;
-        let reading = reading(visit, record).await;
+        let signed_summary = signed_summary(visit, record).await;
         let payment = visit.payment(record).await?;
         let intent = signed.intent();
-        let (chain, payload) =
-            (Chain::parse(&intent.chain).ok(), Payload::decode(&intent.raw_tx).ok().flatten());
+        let chain = Chain::parse(&intent.chain).ok();
+        let payload = Payload::decode(&intent.raw_tx).ok().flatten();
+        let transfers = payment.as_ref().map_or(&[][..], |payment| &payment.transfers);
 
-        let is_small = intent.raw_tx.len() <= MAX_DECODED;
-        let decoded = chain.zip(is_small.then(|| visit.calls.transaction(record)).flatten());
-        let fee = decoded.as_ref().filter(|(_, it)| !it.fee_max.is_zero());
-        let fee = fee.map(|(chain, it)| format_amount(document, *chain, Asset::Native, it.fee_max));
-        let memo = payload.as_ref().and_then(transfer_in).map(|transfer| transfer.memo);
-        let (network, fee) = (display::network_named(&intent.chain), fee.unwrap_or_default());
-        let terms = format!(" on {network}, fee up to {fee}");
+        let mut payees =
+            Payee::of_request(intent, transfers.iter().map(|paid| (paid.kind, paid.to)));
+        let mut fee = String::new();
+        let mut is_plain = false;
+        let mut recipient = None;
+        if let Some(chain) = chain
+            && intent.raw_tx.len() <= MAX_DECODED
+            && let Some(transaction) = visit.calls.transaction(record)
+        {
+            payees.extend(Payee::token_owners(&transaction));
+            if !transaction.fee_max.is_zero() {
+                fee = format_amount(document, chain, Asset::Native, transaction.fee_max);
+            }
+            // A semicolon in a headline starts a warning that the details explain.
+            is_plain = is_plain_payment(chain, intent, &transaction)
+                && matches!(signed_summary.headlines.as_slice(), [only] if !only.contains(';'))
+                && matches!(payload, None | Some(Payload::Transfer(_)));
+            if is_plain && let Some(paid) = transfers.first() {
+                let label = Labels::new(document).of(chain, paid.asset, paid.to).map(str::to_owned);
+                recipient = Some(Recipient { address: paid.to.to_string(), label });
+            }
+        }
 
-        // The key of a retry is generated; approvers know the payment by that of its transfer.
-        let reference = match &payload {
-            Some(Payload::Retry(retry)) => &retry.transfer.intent().idempotency_key,
-            _ => &intent.idempotency_key,
-        };
-        let rows = [
-            ("payment.wallet", intent.wallet.clone()),
-            ("key.chain", network),
-            ("payment.max_fee", fee),
-            ("payment.memo", memo.unwrap_or_default()),
-            ("payment.initiator", intent.initiator.clone()),
-            ("payment.note", intent.note.clone()),
-            ("payment.reference", reference.clone()),
-        ];
-        let rows = rows.into_iter().filter(|(_, value)| !value.is_empty()).map(|(key, value)| {
-            let is_quoted = reading.details.iter().any(|line| quotes(line, &value));
-            Row { name: t.say(key), value, is_quoted }
-        });
-
-        let transfers = payment.iter().flat_map(|it| &it.transfers);
-        let mut payees = Payee::of_request(intent, transfers.map(|it| (it.kind, it.to)));
-        payees.extend(decoded.iter().flat_map(|(_, it)| Payee::token_owners(it)));
-
-        // A semicolon in a headline starts a warning that the details explain.
-        let is_plain = decoded.is_some_and(|(chain, it)| is_plain_payment(chain, intent, &it))
-            && matches!(reading.headlines.as_slice(), [only] if !only.contains(';'))
-            && matches!(payload, None | Some(Payload::Transfer(_)));
-        let labels = Labels::new(document).with_address_book(clock::now_ms());
-        let paid = payment.as_ref().filter(|_| is_plain).and_then(|it| it.transfers.first());
-        let recipient = chain.zip(paid).map(|(chain, it)| {
-            (it.to.to_string(), Labels::new(document).of(chain, it.asset, it.to).map(str::to_owned))
-        });
-
+        let gate_reason = record.status.reasons.iter().find(|reason| is_from_gate(reason));
         Ok(Self {
             id: record.id,
             created_ms: record.status.created_ms,
             chain,
             selector: intent.wallet.clone(),
-            summary: payment
-                .as_ref()
-                .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, document, &labels, it)),
-            terms,
+            summary: Summary::of(t, document, &visit.labels(), payment.as_ref()),
+            terms: format!(" on {}, fee up to {fee}", display::network_named(&intent.chain)),
             recipient,
-            rows: rows.collect(),
-            gate_reason: record
-                .status
-                .reasons
-                .iter()
-                .find(|it| is_from_gate(it))
-                .map(|it| it.message.clone()),
+            rows: rows(t, intent, payload.as_ref(), fee, &signed_summary),
+            gate_reason: gate_reason.map(|reason| reason.message.clone()),
             payment,
             payload,
-            reading,
+            signed_summary,
             is_plain,
             payees,
             warnings: Vec::new(),
@@ -183,10 +197,11 @@ impl Review {
 
     /// Returns the parts of the first headline.
     pub(super) fn headline(&self) -> Option<Headline<'_>> {
-        let line = self.reading.headlines.first()?;
-        let around_address = self.recipient.as_ref().and_then(|(address, in_policy)| {
-            let in_book = self.reading.labels.iter().find(|it| it.to.to_string() == *address);
-            let label = in_policy.as_deref().or_else(|| Some(&in_book?.label));
+        let line = self.signed_summary.headlines.first()?;
+        let around_address = self.recipient.as_ref().and_then(|Recipient { address, label }| {
+            let in_book =
+                self.signed_summary.labels.iter().find(|entry| entry.to.to_string() == *address);
+            let label = label.as_deref().or_else(|| Some(&in_book?.label));
             Headline::around_address(line, &self.terms, address, label)
         });
         Some(around_address.unwrap_or_else(|| Headline::new(line, &self.terms)))

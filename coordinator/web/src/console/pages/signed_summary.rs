@@ -6,7 +6,7 @@ use quorate_policy::{
 };
 
 use crate::console::{
-    display::{Mark, Tone},
+    display::{self, Mark, Tone},
     text::Text,
 };
 
@@ -30,16 +30,19 @@ pub(super) struct Node {
 }
 
 impl SignedSummary {
-    pub(super) fn new(t: Text, readings: &SummaryComparison) -> Self {
-        let (agreeing, all, differing) =
-            (readings.agreeing(), readings.nodes().len(), readings.differing());
-        let tone = match differing.is_empty() {
-            false => Tone::Bad,
-            true if agreeing < all => Tone::Wait,
-            true => Tone::Good,
+    pub(super) fn new(t: Text, summaries: &SummaryComparison) -> Self {
+        let agreeing = summaries.agreeing();
+        let all = summaries.nodes().len();
+        let differing = summaries.differing();
+        let tone = if !differing.is_empty() {
+            Tone::Bad
+        } else if agreeing < all {
+            Tone::Wait
+        } else {
+            Tone::Good
         };
 
-        let nodes = readings.nodes().iter().map(|node| {
+        let nodes = summaries.nodes().iter().map(|node| {
             let tone = match node.verdict {
                 Verdict::Agrees => Tone::Good,
                 Verdict::Differs | Verdict::SetAside => Tone::Bad,
@@ -48,25 +51,22 @@ impl SignedSummary {
             Node {
                 number: node.node,
                 verdict: tone.says(t.name("verdict", node.verdict.as_str())),
-                signed: node
-                    .signed
-                    .as_ref()
-                    .map(|it| format!("{}\nsignature: {}", it.text(), hex::encode(it.signature()))),
+                signed: node.signed.as_ref().map(|signed| {
+                    format!("{}\nsignature: {}", signed.text(), hex::encode(signed.signature()))
+                }),
             }
         });
 
-        let named = t.list(differing.iter().map(|node| t.one("nodes.node", node)));
+        let alert_key =
+            if summaries.allow_approval() { "request.outvoted" } else { "request.differs" };
         Self {
             verdict: Some(tone.says(t.fill("request.agree", &[&agreeing, &all]))),
-            alert: (!differing.is_empty()).then(|| match readings.allow_approval() {
-                true => t.one("request.outvoted", named),
-                false => t.one("request.differs", named),
-            }),
-            headlines: readings.lines().headlines().to_vec(),
-            details: readings.lines().details().to_vec(),
-            labels: readings.labels().to_vec(),
+            alert: (!differing.is_empty()).then(|| t.one(alert_key, display::nodes(t, &differing))),
+            headlines: summaries.lines().headlines().to_vec(),
+            details: summaries.lines().details().to_vec(),
+            labels: summaries.labels().to_vec(),
             nodes: nodes.collect(),
-            allows_approval: readings.allow_approval(),
+            allows_approval: summaries.allow_approval(),
         }
     }
 }

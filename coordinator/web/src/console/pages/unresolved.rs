@@ -17,7 +17,8 @@ const TRANSFERS: u32 = 10;
 const LISTED_MS: u64 = 30 * 86_400_000;
 
 fn label<'l>(labels: &'l Labels<'_>, transfer: &v1::TransferStatus) -> Option<&'l str> {
-    let (chain, asset) = (Chain::parse(&transfer.chain).ok()?, Asset::parse(&transfer.asset).ok()?);
+    let chain = Chain::parse(&transfer.chain).ok()?;
+    let asset = Asset::parse(&transfer.asset).ok()?;
     labels.of(chain, asset, Address::parse(&transfer.recipient).ok()?)
 }
 
@@ -26,8 +27,10 @@ pub(super) async fn items(visit: &Visit) -> Result<Vec<Item>, v1::Failure> {
     let state = TransferState::Unknown.to_string();
     let query = v1::ListTransfersQuery { state, limit: TRANSFERS, ..Default::default() };
     let (transfers, _) = visit.calls.list_transfers(query).await?;
-    let (t, now_ms) = (visit.guest.t, clock::now_ms());
-    let labels = Labels::new(visit.document()).with_address_book(now_ms);
+
+    let t = visit.guest.t;
+    let now_ms = clock::now_ms();
+    let labels = visit.labels();
     let listed = transfers.iter().map(|shown| &shown.status).filter(|transfer| {
         transfer.retry_id.is_empty() && now_ms.saturating_sub(transfer.updated_ms) < LISTED_MS
     });

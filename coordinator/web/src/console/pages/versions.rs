@@ -1,15 +1,14 @@
 //! The versions of a payment, as the page of a request lists them.
 
-use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::store::{
     RequestId,
     search::{Payment, Version},
 };
-use quorate_policy::{document::Document, labels::Labels};
 
 use crate::console::{
     display::{self, Mark, Summary, Time},
     text::Text,
+    visit::Visit,
 };
 
 pub(super) struct VersionRow {
@@ -23,15 +22,16 @@ pub(super) struct VersionRow {
 }
 
 /// Returns a row for each version; none if the payment has only one.
-pub(super) fn rows(t: Text, document: &Document, payment: &Payment) -> Vec<VersionRow> {
+pub(super) fn rows(visit: &Visit, payment: &Payment) -> Vec<VersionRow> {
     if payment.versions.len() < 2 {
         return Vec::new();
     }
-    let labels = Labels::new(document).with_address_book(clock::now_ms());
+    let t = visit.guest.t;
+    let labels = visit.labels();
     let row = |(number, version): (u32, &Version)| {
         let key = if version.id == payment.id { "request.this_version" } else { "request.version" };
         let summary =
-            Summary::of_transfers(t, document, &labels, payment.chain, &version.transfers);
+            Summary::of_transfers(t, visit.document(), &labels, payment.chain, &version.transfers);
         VersionRow {
             id: version.id,
             title: t.one(key, number),

@@ -25,17 +25,14 @@ struct Page<'a> {
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, document, asking) = (visit.guest.t, visit.document(), Arc::clone(&visit));
+    let t = visit.guest.t;
+    let document = visit.document();
+    let asking = Arc::clone(&visit);
     let wallets = run_blocking(move || asking.calls.wallets()).await??;
     let assets = |entry: &AddressEntry| {
         t.list(entry.assets.iter().map(|asset| display::asset(document, entry.chain, *asset)))
     };
     let recipients = document.addresses().iter().map(|entry| (entry, assets(entry))).collect();
-    visit
-        .show(
-            "wallets",
-            t.say("wallets.title"),
-            &Page { t, wallets, recipients, now_ms: clock::now_ms() },
-        )
-        .await
+    let page = Page { t, wallets, recipients, now_ms: clock::now_ms() };
+    visit.show("wallets", t.say("wallets.title"), &page).await
 }

@@ -6,12 +6,14 @@ use quorate_coordinator_engine::{
     api::addresses::{MAX_WARNINGS, random_nonce, show_entry},
     clock,
 };
+use quorate_formats::address_book::entry::{
+    EntryFields, FieldError, check_bare, read_recipients, select_list,
+};
 use quorate_policy::{
     chain::Chain,
     document::{
         address_book::{
             MAX_RECORD_ENTRIES,
-            entry::AddressListEntry,
             record::{Header, RecordKind, Removal},
         },
         address_list::ListId,
@@ -29,9 +31,6 @@ use super::{
     CURSOR, Call, Form, Hex, LIMIT, NAME, Parameter, Problem, Route, each, hexadecimal,
     policies::{NodePolicy, SignedPolicy},
     present,
-};
-use quorate_formats::address_book::entry::{
-    EntryFields, FieldError, check_bare, read_recipients, select_list,
 };
 
 const TEXT: Parameter = Parameter {
@@ -209,30 +208,29 @@ struct AdditionDrafts {
     warnings: Vec<LookalikeWarning>,
 }
 
+/// Returns a converter that names the field of an item in an array of the body.
 fn in_item(array: &'static str, index: usize) -> impl Fn(FieldError) -> Problem {
     move |error| Problem::malformed(&format!("{array}[{index}].{}", error.field), error.message)
 }
 
 async fn draft_additions(call: Call, body: NewRecipients) -> Result<AdditionDrafts, Problem> {
     if !(1..=MAX_RECORD_ENTRIES).contains(&body.entries.len()) {
-        return Err(Problem::malformed(
-            "entries",
-            format!("send 1 to {MAX_RECORD_ENTRIES} entries"),
-        ));
+        let message = format!("send 1 to {MAX_RECORD_ENTRIES} entries");
+        return Err(Problem::malformed("entries", message));
     }
 
     let policy = call.calls.policy_in_force()?;
     let resolve = move || {
         let list = select_list(policy.document(), &body.list)?;
-        let resolve = |(index, new): (usize, &NewRecipient)| {
+        let mut entries = Vec::new();
+        for (index, new) in body.entries.iter().enumerate() {
             let NewRecipient { address, label, chain, assets, tag } = new;
             check_bare(address).map_err(in_item("entries", index))?;
             let fields = EntryFields { address, label, chain, assets: &assets.join(","), tag };
-            fields.resolve(policy.document(), list).map_err(in_item("entries", index))
-        };
-        let entries: Result<Vec<AddressListEntry>, _> =
-            body.entries.iter().enumerate().map(resolve).collect();
-        Ok::<_, Problem>((list.id.clone(), entries?))
+            entries
+                .push(fields.resolve(policy.document(), list).map_err(in_item("entries", index))?);
+        }
+        Ok::<_, Problem>((list.id.clone(), entries))
     };
     let (list, entries) = call.calls.run_address_work(resolve).await??;
 
@@ -249,7 +247,11 @@ async fn draft_additions(call: Call, body: NewRecipients) -> Result<AdditionDraf
     let additions = draft.additions.into_iter().map(AddressRecord::Addition);
     Ok(AdditionDrafts {
         additions: additions.map(|record| AddressDocument::of(&record)).collect(),
-        already_listed: draft.listed.iter().map(|it| it.recipient.address.to_string()).collect(),
+        already_listed: draft
+            .listed
+            .iter()
+            .map(|entry| entry.recipient.address.to_string())
+            .collect(),
         warnings: each(warnings),
     })
 }
@@ -288,13 +290,14 @@ async fn draft_removal(call: Call, body: RemovalTargets) -> Result<AddressDocume
         let message = format!("send 1 to {MAX_TARGETS} recipients or additions");
         return Err(Problem::malformed("recipients", message));
     }
+
     let policy = call.calls.policy_in_force()?;
     let list = select_list(policy.document(), &body.list)?;
     let header = Header::new(policy.document(), list.id.clone(), clock::now_ms());
     let mut removal = Removal { header, additions: [].into(), recipients: [].into() };
-    for (index, it) in body.recipients.iter().enumerate() {
-        check_bare(&it.address).map_err(in_item("recipients", index))?;
-        let recipients = read_recipients(list, &it.address, &it.chain, &it.tag);
+    for (index, RemovedRecipient { address, chain, tag }) in body.recipients.iter().enumerate() {
+        check_bare(address).map_err(in_item("recipients", index))?;
+        let recipients = read_recipients(list, address, chain, tag);
         removal.recipients.extend(recipients.map_err(in_item("recipients", index))?);
     }
     for (index, id) in body.additions.iter().enumerate() {
@@ -354,10 +357,4 @@ async fn remove(call: Call, body: SignedPolicy) -> Result<SubmittedRemoval, Prob
     let outcome = call.calls.submit_address_record(checked(body, RecordKind::Removal)?).await;
     let outcome = outcome.map_err(Problem::about("document"))?;
     Ok(SubmittedRemoval { record: Hex(outcome.record), nodes: each(outcome.nodes) })
-}
-
-impl From<FieldError> for Problem {
-    fn from(error: FieldError) -> Self {
-        Self::malformed(error.field, error.message)
-    }
 }

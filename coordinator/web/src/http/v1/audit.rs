@@ -63,11 +63,14 @@ async fn export(call: Call) -> Result<AuditPage, Problem> {
         bytes.try_into().ok().map(u64::from_be_bytes).filter(|seq| *seq <= MAX_NUMBER)
     })?;
     let after = cursor.max(call.number(&AFTER)?).unwrap_or(0);
+
+    // One more row shows whether another page follows.
     let mut rows = call.calls.operator()?.events(after, call.limit()?.saturating_add(1)).await?;
     let length = call.page_length()?;
-    let has_more = rows.len() > length;
-    rows.truncate(length);
-    let next_cursor =
-        rows.last().filter(|_| has_more).map(|last| hex::encode(last.seq.to_be_bytes()));
+    let mut next_cursor = None;
+    if rows.len() > length {
+        rows.truncate(length);
+        next_cursor = rows.last().map(|last| hex::encode(last.seq.to_be_bytes()));
+    }
     Ok(AuditPage { items: each(rows), next_cursor })
 }

@@ -1,6 +1,7 @@
 //! The books: the watcher's signed pages, and each wallet's totals.
 
 use quorate_coordinator_engine::api::books::{self, BooksStatus};
+use quorate_formats::statement::Unit;
 use quorate_policy::{document::Document, id::WalletId};
 use quorate_proto::{
     books::{ChainProgress, MAX_BATCH_PAGES, PageHash},
@@ -9,8 +10,7 @@ use quorate_proto::{
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{Call, Form, Hex, ID, Parameter, Problem, Route, each, hexadecimal, requests::WALLET};
-use quorate_formats::statement::Unit;
+use super::{Call, Form, Hex, ID, Parameter, Problem, Route, each, requests::WALLET};
 
 const AFTER: Parameter = Parameter {
     name: "after",
@@ -157,8 +157,8 @@ struct WalletTotalList {
 }
 
 async fn pages(call: Call) -> Result<SignedPages, Problem> {
-    let after = call.text(&AFTER).map(|text| hexadecimal::array::<32>(AFTER.name, text));
-    let (after, limit) = (after.transpose()?, call.number(&PAGE_LIMIT)?.unwrap_or(0));
+    let after = call.bytes::<32>(&AFTER)?;
+    let limit = call.number(&PAGE_LIMIT)?.unwrap_or(0);
     let found = call.calls.book_pages(after.map(PageHash::from), limit).await?;
     let pages = found.pages.into_iter().map(|signed| {
         let page = String::from_utf8(signed.page.into())
@@ -171,7 +171,8 @@ async fn pages(call: Call) -> Result<SignedPages, Problem> {
 async fn totals(call: Call) -> Result<WalletTotalList, Problem> {
     let wallet = call.parsed(&WALLET, WalletId::parse)?.map(|id| id.to_string());
     let newest_page = call.calls.books_status().await?.map(NewestPage::from);
-    let (totals, policy) = (call.calls.wallet_totals(wallet).await?, call.calls.active_policy()?);
+    let totals = call.calls.wallet_totals(wallet).await?;
+    let policy = call.calls.active_policy()?;
     let items = totals.into_iter().map(|total| WalletTotal::new(policy.document(), total));
     Ok(WalletTotalList { items: items.collect(), newest_page })
 }

@@ -5,7 +5,7 @@ use quorate_proto::v1;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{Call, Form, Parameter, Problem, Route, each, hexadecimal, present};
+use super::{Call, Form, Parameter, Problem, Route, each, present};
 
 const REQUEST: Parameter = Parameter {
     name: "request",
@@ -98,7 +98,6 @@ struct BudgetList {
 }
 
 async fn list(call: Call) -> Result<BudgetList, Problem> {
-    let id = call.text(&REQUEST).map(|text| hexadecimal::array(REQUEST.name, text)).transpose()?;
-    let list = call.calls.budgets(id.map(RequestId::from_bytes)).await?;
+    let list = call.calls.budgets(call.bytes(&REQUEST)?.map(RequestId::from_bytes)).await?;
     Ok(BudgetList { items: each(list.budgets), omitted: list.omitted })
 }

@@ -262,7 +262,8 @@ struct Drain {
 }
 
 async fn cluster(call: Call) -> Result<Cluster, Problem> {
-    let (wire, waiting) = (call.calls.cluster(), call.calls.waiting_changes(None).await);
+    let wire = call.calls.cluster();
+    let waiting = call.calls.waiting_changes(None).await;
     let blocked = call.calls.blocked_wallets();
     Ok(Cluster {
         cluster_id: wire.cluster_id,
@@ -277,7 +278,7 @@ async fn cluster(call: Call) -> Result<Cluster, Problem> {
         stopped: wire.stopped.into_iter().map(|set| set.signers).collect(),
         waiting_complete: waiting.omitted == 0 && !waiting.store_unavailable,
         waiting: each(waiting.changes),
-        blocked_wallets: if blocked.is_empty() { None } else { Some(each(blocked)) },
+        blocked_wallets: present(blocked).map(each),
     })
 }
 
@@ -291,14 +292,15 @@ async fn nodes(call: Call) -> Result<NodePage, Problem> {
 }
 
 async fn drain(call: Call, body: Drain) -> Result<Node, Problem> {
-    let (calls, index) = (call.calls.operator()?, call.number(&INDEX)?.unwrap_or_default());
+    let calls = call.calls.operator()?;
+    let index = call.number(&INDEX)?.unwrap_or_default();
     Ok(calls.drain_node(index, body.drained).await?.into())
 }
 
 async fn freeze(call: Call, body: SignedStatements) -> Result<FreezeState, Problem> {
     let outcome = call.calls.freeze(Hex::bytes(body.statements)).await;
     let (state, lacking) = outcome.map_err(Problem::about("statements"))?;
-    Ok(FreezeState { lacking: Some(lacking).filter(|it| !it.is_empty()), ..state.into() })
+    Ok(FreezeState { lacking: present(lacking), ..state.into() })
 }
 
 async fn unfreeze(call: Call, body: SignedStatements) -> Result<FreezeState, Problem> {
@@ -309,5 +311,5 @@ async fn unfreeze(call: Call, body: SignedStatements) -> Result<FreezeState, Pro
 async fn suspend(call: Call, body: SignedStatements) -> Result<Suspensions, Problem> {
     let outcome = call.calls.suspend(Hex::bytes(body.statements)).await;
     let (all, lacking) = outcome.map_err(Problem::about("statements"))?;
-    Ok(Suspensions { suspended: each(all), lacking: Some(lacking).filter(|it| !it.is_empty()) })
+    Ok(Suspensions { suspended: each(all), lacking: present(lacking) })
 }

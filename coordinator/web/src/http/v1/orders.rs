@@ -131,8 +131,8 @@ async fn explain(call: Call, body: SignedStatements) -> Result<Order, Problem> {
     submit_statements(call, body, true).await
 }
 
-/// Sorts by time, then by id.
-fn place(order: &wire::OrderStatus) -> Vec<u8> {
+/// Returns the cursor of an operation. Cursors sort by time, then by id.
+fn position(order: &wire::OrderStatus) -> Vec<u8> {
     [&order.created_ms.to_be_bytes()[..], &order.request_id].concat()
 }
 
@@ -140,13 +140,14 @@ async fn list(call: Call) -> Result<OrderPage, Problem> {
     let first = call.cursor(|bytes| <[u8; 40]>::try_from(bytes).ok())?;
     let length = call.page_length()?;
     let mut orders = call.calls.operator()?.into_approver().orders(true, 0);
-    orders.retain(|order| first.is_none_or(|first| place(order)[..] <= first[..]));
-    orders.sort_by_cached_key(|order| Reverse(place(order)));
+    orders.retain(|order| first.is_none_or(|first| position(order)[..] <= first[..]));
+    orders.sort_by_cached_key(|order| Reverse(position(order)));
+
     let mut page = OrderPage { items: Vec::new(), next_cursor: None };
     let mut bytes_left = LIST_BYTES / 2;
     for order in orders {
         if page.items.len() == length || bytes_left == 0 {
-            page.next_cursor = Some(hex::encode(place(&order)));
+            page.next_cursor = Some(hex::encode(position(&order)));
             break;
         }
         bytes_left = bytes_left.saturating_sub(order.encoded_len());
@@ -156,10 +157,11 @@ async fn list(call: Call) -> Result<OrderPage, Problem> {
 }
 
 async fn status(call: Call) -> Result<Order, Problem> {
-    let (calls, wait_ms) = (call.calls.operator()?.into_approver(), call.number::<u64>(&WAIT)?);
+    let calls = call.calls.operator()?.into_approver();
+    let wait_ms = call.number::<u64>(&WAIT)?;
     let mut changes = calls.follow_order(&call.id()?)?;
     if let Some(wait_ms @ 1..) = wait_ms {
-        let _place = calls.watcher()?;
+        let _slot = calls.watcher()?;
         tokio::select! {
             _ = changes.wait_for(is_final) => {}
             () = call.poll_deadline(wait_ms) => {}

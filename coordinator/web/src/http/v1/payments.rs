@@ -190,7 +190,7 @@ async fn find(call: Call) -> Result<PaymentPage, Problem> {
     search.after = query.after;
     search.limit = query.limit;
     search.group_versions = true;
-    search.check().map_err(|bad| Problem::malformed(bad.field, bad.to_string()))?;
+    search.check().map_err(|bad| Problem::malformed(bad.field, bad))?;
     let found = call.calls.search(search).await.map_err(Problem::about("asset"))?;
     Ok(PaymentPage {
         items: each(found.payments),

@@ -45,15 +45,11 @@ impl SignedPolicy {
     /// Validates the statements here, so that any later `MALFORMED` failure concerns the document.
     pub(super) fn checked(self) -> Result<wire::InstallPolicy, Problem> {
         let signatures = Hex::bytes(self.signatures);
-        let counted = at_most("signatures", &signatures, MAX_SIGNATURES);
-        for (index, bytes) in counted
-            .map_err(|error| Problem::malformed("signatures", error.to_string()))?
-            .iter()
-            .enumerate()
-        {
-            SignedStatement::decode(bytes).map_err(|error| {
-                Problem::malformed(&format!("signatures[{index}]"), error.to_string())
-            })?;
+        at_most("signatures", &signatures, MAX_SIGNATURES)
+            .map_err(Problem::invalid("signatures"))?;
+        for (index, bytes) in signatures.iter().enumerate() {
+            SignedStatement::decode(bytes)
+                .map_err(Problem::invalid(&format!("signatures[{index}]")))?;
         }
         Ok(wire::InstallPolicy { document: self.document.into(), signatures })
     }

@@ -19,8 +19,9 @@ use super::{
 };
 use crate::http::{
     Problem,
-    hexadecimal::{self, Hex},
-    route::{Call, Form, MAX_NUMBER, Parameter, Route, shape},
+    call::Call,
+    hexadecimal::Hex,
+    route::{Form, MAX_NUMBER, Parameter, Route, shape},
 };
 
 pub(super) const REVISION: Parameter = Parameter {
@@ -95,13 +96,12 @@ async fn explain(call: Call, body: Submission) -> Result<Request, Problem> {
 
 async fn status(call: Call) -> Result<Request, Problem> {
     let id = RequestId::from_bytes(call.id()?);
-    let known =
-        call.text(&REVISION).map(|text| hexadecimal::array(REVISION.name, text)).transpose()?;
+    let known = call.bytes(&REVISION)?;
     let Some(wait_ms @ 1..) = call.number::<u64>(&WAIT)? else {
         return Ok(call.calls.status(id).await?.into());
     };
     // The channel closes when the request has ended.
-    let (mut changes, _place) = call.calls.follow(id).await?;
+    let (mut changes, _slot) = call.calls.follow(id).await?;
     tokio::select! {
         _ = changes.wait_for(|status| known.is_some_and(|known| revision(status) != known)) => {}
         () = call.poll_deadline(wait_ms) => {}

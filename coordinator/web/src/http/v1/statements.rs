@@ -1,6 +1,9 @@
 //! Account statements, as pages of JSON and as CSV.
 
 use quorate_coordinator_engine::api::books::{KindSum, PaymentReference};
+use quorate_formats::statement::{
+    AccountStatement, Period, PeriodInput, ScopeError, StatementLine, StatementScope, Warning, Zone,
+};
 use quorate_policy::document::Document;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -11,9 +14,6 @@ use super::{
 use crate::{
     http::route::MAX_NUMBER,
     statement::{self, CsvFile},
-};
-use quorate_formats::statement::{
-    AccountStatement, Period, PeriodInput, ScopeError, StatementLine, StatementScope, Warning, Zone,
 };
 
 const WALLET: Parameter = Parameter {
@@ -238,29 +238,30 @@ struct StatementPage {
 }
 
 fn period(call: &Call) -> Result<(Period, Zone), Problem> {
-    let [month, from, to, time_zone] = [&MONTH, &FIRST, &LAST, &TIME_ZONE].map(|it| call.text(it));
-    let (from_ms, until_ms) = (call.number(&FROM)?, call.number(&UNTIL)?);
-    let (has_texts, has_numbers) = (from.or(to).is_some(), from_ms.or(until_ms).is_some());
+    let [month, from, to, time_zone] =
+        [&MONTH, &FIRST, &LAST, &TIME_ZONE].map(|parameter| call.text(parameter));
+    let from_ms = call.number(&FROM)?;
+    let until_ms = call.number(&UNTIL)?;
+    let has_texts = from.or(to).is_some();
+    let has_numbers = from_ms.or(until_ms).is_some();
     if month.is_some() && (has_texts || has_numbers) {
-        return Err(Problem::malformed(
-            MONTH.name,
-            "month excludes from, to, from_ms and until_ms",
-        ));
+        let message = "month excludes from, to, from_ms and until_ms";
+        return Err(Problem::malformed(MONTH.name, message));
     }
     if has_texts && has_numbers {
         return Err(Problem::malformed(FROM.name, "from_ms and until_ms exclude from and to"));
     }
 
     // Read alone first, so that a problem names the parameter at fault.
-    let at = |name| move |error: ScopeError| Problem::malformed(name, error.to_string());
-    PeriodInput { from, ..PeriodInput::default() }.read().map_err(at(FIRST.name))?;
+    PeriodInput { from, ..PeriodInput::default() }.read().map_err(Problem::invalid(FIRST.name))?;
     let (period, zone) =
         PeriodInput { month, from, to, time_zone }.read().map_err(|error| match error {
             ScopeError::Month | ScopeError::TimeZone => error.into(),
-            _ => at(LAST.name)(error),
+            _ => Problem::malformed(LAST.name, error),
         })?;
-    let period =
-        if has_numbers { Period::new(from_ms, until_ms).map_err(at(UNTIL.name))? } else { period };
+    if has_numbers {
+        return Ok((Period::new(from_ms, until_ms).map_err(Problem::invalid(UNTIL.name))?, zone));
+    }
     Ok((period, zone))
 }
 
@@ -272,8 +273,10 @@ fn scope(call: &Call, policy: &Document) -> Result<StatementScope, Problem> {
 }
 
 async fn page(call: Call) -> Result<StatementPage, Problem> {
-    let (installed, limit) = (call.calls.active_policy()?, call.limit()?);
-    let (calls, policy) = (&call.calls, installed.document());
+    let installed = call.calls.active_policy()?;
+    let limit = call.limit()?;
+    let calls = &call.calls;
+    let policy = installed.document();
     let scope = scope(&call, policy)?;
     let (summary, list) = match call.text(&CURSOR) {
         Some(cursor) => (None, statement::following(calls, policy, &scope, cursor, limit).await?),

@@ -113,14 +113,14 @@ impl From<wire::RequestStatus> for Request {
             needs: wire.needs.map(Needs::from),
             approvals: each(wire.approvals),
             signatures: Hex::all(wire.signatures),
-            signed_tx: Hex::present(wire.signed_tx),
+            signed_tx: present(wire.signed_tx).map(Hex),
             signers: wire.signers,
             policy_hash: Hex(wire.policy_hash),
             created_ms: wire.created_ms,
             updated_ms: wire.updated_ms,
             failure: wire.failure.map(Failure::from),
             booked_until_ms: present(wire.booked_until_ms),
-            replaces: Hex::present(wire.replaces),
+            replaces: present(wire.replaces).map(Hex),
             timings_us: wire.timings_us.into_iter().collect(),
         }
     }

@@ -104,7 +104,7 @@ fn refused(intent: &intent::Intent, error: IntentError) -> Problem {
             (field, format!("{field}: {why}"))
         }
         IntentError::Lifetime => ("expires_ms", error.to_string()),
-        _ => return Problem::malformed("intent", error.to_string()),
+        _ => return Problem::malformed("intent", error),
     };
     Problem::malformed(&format!("intent.{field}"), detail)
 }

@@ -1,8 +1,7 @@
 //! The nodes' signed transaction summaries (`readings` in the API).
 
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::reading;
-use quorate_policy::tally::CheckedNodeSummary;
+use quorate_policy::{reading, tally::CheckedNodeSummary};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -57,11 +56,11 @@ struct NodeReading {
 }
 
 impl From<&CheckedNodeSummary> for NodeReading {
-    fn from(said: &CheckedNodeSummary) -> Self {
-        let signed = said.signed.as_ref();
+    fn from(summary: &CheckedNodeSummary) -> Self {
+        let signed = summary.signed.as_ref();
         Self {
-            node: said.node,
-            verdict: said.verdict.as_str().to_owned(),
+            node: summary.node,
+            verdict: summary.verdict.as_str().to_owned(),
             text: signed.map(reading::SignedNodeSummary::text),
             signature: signed.map(|signed| Hex::of(signed.signature())),
         }

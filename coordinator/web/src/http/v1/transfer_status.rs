@@ -129,7 +129,7 @@ pub(super) fn revision(status: &wire::TransferStatus) -> [u8; 8] {
 impl From<ShownTransfer> for TransferStatus {
     fn from(ShownTransfer { status: wire, unknown_reason, received }: ShownTransfer) -> Self {
         let (amount_received, amount_received_text) =
-            received.map(|it| (it.amount, it.amount_text)).unzip();
+            received.map(|received| (received.amount, received.amount_text)).unzip();
         Self {
             revision: hex::encode(revision(&wire)),
             cancellation_hash: wire.cancellation_hash().map(str::to_owned),
@@ -162,7 +162,7 @@ impl From<ShownTransfer> for TransferStatus {
             transaction_hash: present(wire.transaction_hash),
             explorer_url: present(wire.explorer_url),
             report: wire.report.map(|report| ChainReport::new(report, wire.reported_by)),
-            retry_id: Hex::present(wire.retry_id),
+            retry_id: present(wire.retry_id).map(Hex),
         }
     }
 }

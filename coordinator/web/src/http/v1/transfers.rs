@@ -17,8 +17,9 @@ use super::{
 };
 use crate::http::{
     Problem,
-    hexadecimal::{self, Hex},
-    route::{Call, Form, Parameter, Route, shape},
+    call::Call,
+    hexadecimal::Hex,
+    route::{Form, Parameter, Route, shape},
 };
 
 const STATE: Parameter = Parameter {
@@ -190,8 +191,7 @@ async fn look_up(call: Call) -> Result<TransferStatus, Problem> {
 async fn status(call: Call) -> Result<TransferStatus, Problem> {
     let transfer_id = Bytes::copy_from_slice(&call.id()?);
     let query = wire::TransferQuery { transfer_id, ..Default::default() };
-    let known =
-        call.text(&REVISION).map(|text| hexadecimal::array(REVISION.name, text)).transpose()?;
+    let known = call.bytes(&REVISION)?;
     if let Some(wait_ms @ 1..) = call.number::<u64>(&WAIT)? {
         let changes = call.calls.follow_transfer(query.clone()).await?;
         let mut changes = pin!(changes.take_until(call.poll_deadline(wait_ms)));
@@ -211,11 +211,11 @@ async fn closing(call: Call) -> Result<TransferClosing, Problem> {
     let closing = call.calls.transfer_closing(query).await?;
     Ok(TransferClosing {
         transfer_id: Hex(closing.transfer_id),
-        commitments: closing.commitments.into_iter().map(Hex).collect(),
+        commitments: Hex::all(closing.commitments),
         unknown_reason: present(closing.unknown_reason),
-        key_holder: Hex::present(closing.key_holder),
+        key_holder: present(closing.key_holder).map(Hex),
         conflict_key: present(closing.conflict_key),
-        waivers: closing.waivers.into_iter().map(Hex).collect(),
+        waivers: Hex::all(closing.waivers),
     })
 }
 

@@ -10,11 +10,12 @@ use quorate_policy::{
     id::WalletId,
     rule_keys::escalation_rules,
 };
-use quorate_proto::v1::{self as wire, Failure, FailureCode};
+use quorate_proto::v1::{self as wire, FailureCode};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::{CURSOR, Call, Hex, LIMIT, NAME, Parameter, Problem, Route, present};
+use crate::http::refuse;
 
 const WALLET: Parameter =
     Parameter { name: "id", about: "The wallet's id in the policy.", form: NAME };
@@ -24,7 +25,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/v1/wallets", list)
             .named("listWallets", "List the wallets of the active policy")
             .with(&[LIMIT, CURSOR]),
-        Route::get("/v1/wallets/{id}", one).named("getWallet", "Read a wallet").with(&[WALLET]),
+        Route::get("/v1/wallets/{id}", read).named("getWallet", "Read a wallet").with(&[WALLET]),
         Route::get("/v1/allowlist", allowlist)
             .named("listAllowlist", "List the recipients that the active policy names")
             .with(&[LIMIT, CURSOR]),
@@ -222,12 +223,12 @@ fn find(call: &Call) -> Result<wire::WalletInfo, Problem> {
     let id = call.text(&WALLET).unwrap_or_default();
     let found = call.calls.wallets_from(id, 1)?.pop().filter(|wallet| wallet.id == id);
     found.ok_or_else(|| {
-        let failure = Failure::new(FailureCode::Unknown, "the active policy has no such wallet");
-        Problem::from(failure.hint("list the wallets")).field(WALLET.name)
+        let message = "the active policy has no such wallet";
+        refuse(FailureCode::Unknown, message, "list the wallets").field(WALLET.name)
     })
 }
 
-async fn one(call: Call) -> Result<Wallet, Problem> {
+async fn read(call: Call) -> Result<Wallet, Problem> {
     let mut wallet = Wallet::new(find(&call)?, call.calls.active_policy()?.document());
     if wallet.children.is_some() || wallet.suffixed_children.is_some() {
         wallet.last_watched_index = call.calls.last_watched_index(&wallet.id).await?;
@@ -238,18 +239,18 @@ async fn one(call: Call) -> Result<Wallet, Problem> {
 async fn allowlist(call: Call) -> Result<RecipientPage, Problem> {
     let policy = call.calls.active_policy()?;
     let hash = policy.hash().as_bytes();
-    let place = call.cursor(|bytes| {
+    // A cursor is the hash of the policy, and the index of the next entry.
+    let cursor = call.cursor(|bytes| {
         let (hash, index) = bytes.split_first_chunk::<32>()?;
         Some((*hash, u32::from_be_bytes(index.try_into().ok()?)))
     })?;
-    let (of_policy, first) = place.unwrap_or((*hash, 0));
+    let (of_policy, first) = cursor.unwrap_or((*hash, 0));
     if of_policy != *hash {
-        let failure =
-            Failure::new(FailureCode::Conflict, "the policy has changed since the previous page");
-        return Err(
-            Problem::from(failure.hint("start again from the first page")).field(CURSOR.name)
-        );
+        let message = "the policy has changed since the previous page";
+        let problem = refuse(FailureCode::Conflict, message, "start again from the first page");
+        return Err(problem.field(CURSOR.name));
     }
+
     let mut entries =
         (0_u32..).zip(policy.document().addresses()).filter(|(index, _)| *index >= first);
     let items = entries.by_ref().take(call.page_length()?).map(|(_, entry)| entry.into()).collect();
