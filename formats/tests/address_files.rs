@@ -1,4 +1,9 @@
 //! CSV files of recipients, as people save them.
+#![expect(
+    clippy::expect_used,
+    clippy::panic,
+    reason = "a test should panic at the point of failure"
+)]
 
 use quorate_cluster_testkit::people::person_key;
 use quorate_formats::{

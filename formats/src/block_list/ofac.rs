@@ -87,7 +87,7 @@ pub(super) fn read_remarks(list: &mut ParsedList, line: usize, remarks: &str) {
             let labelled = labelled.trim_matches(is_gap);
             match labelled.split_once(is_gap) {
                 Some((code, value)) if code.len() <= MAX_CODE => {
-                    read_value(list, line, code, value)
+                    read_value(list, line, code, value);
                 }
                 _ => read_without_currency(list, line, item, labelled),
             }

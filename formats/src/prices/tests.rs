@@ -171,3 +171,21 @@ fn prices_that_end_before_the_file_are_incomplete() {
         assert_eq!(check(row), Ok(()), "{row}");
     }
 }
+
+#[test]
+fn each_format_of_a_time_gives_the_same_instant() {
+    for cell in [
+        "2026-09-13T15:30:00Z",
+        "2026 Sep 13 15:30 UTC",
+        "13 Sept 2026 3:30 pm GMT",
+        "September 13 2026 03:30:00.999 PM Z",
+        "13.9.2026 23:30 UTC+8",
+        "9/13/2026 21:00+5:30",
+        "2026/09/13 10:30:00 -0500",
+        "1789313400",
+    ] {
+        let list = read(format!("date,price\n{cell},5\n").as_bytes(), Notation::default());
+        let first_ms = *list.expect(cell).prices.keys().next().unwrap();
+        assert_eq!(format_utc(first_ms), "2026-09-13T15:30:00Z", "{cell}");
+    }
+}

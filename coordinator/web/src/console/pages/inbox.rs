@@ -105,7 +105,7 @@ pub(super) fn deadline_ms(record: &Record) -> u64 {
 fn retry_of(record: &Record) -> Option<(SignedIntent, RetryIntent)> {
     let signed = SignedIntent::decode(&record.status.signed_intent).ok()?;
     match Payload::decode(&signed.intent().raw_tx) {
-        Ok(Some(Payload::Retry(retry))) => Some((signed, retry)),
+        Ok(Some(Payload::Retry(retry))) => Some((signed, *retry)),
         _ => None,
     }
 }
