@@ -94,6 +94,7 @@ fn a_doubtful_file_is_refused_with_the_line_and_the_cause() {
         ("2026-02-30,5", "not a valid date"),
         ("2026-12-01 09:00,5", "no time zone"),
         ("2026-12-01 09:00 CET,5", "not a valid date"),
+        ("2026-12-01 09:00+24:00,5", "not a valid date"),
         (",5", "is empty"),
         ("2026-12-01,1.001", "--decimal-mark"),
         ("2026-12-01,3,100.25", "put quotes"),

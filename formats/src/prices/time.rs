@@ -220,5 +220,7 @@ fn parse_offset(zone: &str) -> Option<Offset> {
     let (sign, size) = offset.split_at_checked(1)?;
     let padding = if size.find(':').unwrap_or(size.len()) == 1 { "0" } else { "" };
     let offset = format!("{sign}{padding}{size}");
-    OFFSETS.iter().find_map(|format| BrokenDownTime::parse(format, &offset).ok())?.offset()
+    let fields = OFFSETS.iter().find_map(|format| BrokenDownTime::parse(format, &offset).ok())?;
+    // jiff accepts up to 26 hours, but RFC 3339 and every zone stay below a day.
+    fields.offset().filter(|offset| offset.seconds().unsigned_abs() < 86_400)
 }
