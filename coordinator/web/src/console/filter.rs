@@ -99,7 +99,7 @@ impl Filter {
         })?;
         let amount = |name| {
             let Some(text) = form.filled(name) else { return Ok(None) };
-            let (chain, asset) = holding.ok_or(FieldError::new(name, "fault.no_asset"))?;
+            let (chain, asset) = holding.ok_or_else(|| FieldError::new(name, "fault.no_asset"))?;
             let amount = base_units(text, network_unit(document, chain, asset));
             amount.map(Some).map_err(|error| FieldError::new(name, message_key(&error)))
         };

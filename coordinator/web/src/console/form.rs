@@ -41,7 +41,7 @@ impl Form {
         parse: impl Fn(&str) -> Option<T>,
     ) -> Result<Option<T>, FieldError> {
         let Some(text) = self.filled(name) else { return Ok(None) };
-        parse(text).map(Some).ok_or(FieldError::new(name, message_key))
+        parse(text).map(Some).ok_or_else(|| FieldError::new(name, message_key))
     }
 
     /// Returns the query string of the first page.

@@ -15,6 +15,7 @@ use quorate_proto::{
     v1::{Failure, FailureCode},
 };
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::hexadecimal::Hex;
@@ -162,6 +163,7 @@ pub(super) fn code_name(code: FailureCode) -> String {
 }
 
 /// The reason why a call was refused (RFC 9457).
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 #[schema(as = Problem)]
 pub(super) struct Document {
@@ -177,13 +179,10 @@ pub(super) struct Document {
     code: String,
     action: Action,
     /// A human-readable next step.
-    #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<String>,
     /// The member of the body (`intent.note`), parameter or header at fault.
-    #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<String>,
     /// The request that already has the idempotency key.
-    #[serde(skip_serializing_if = "Option::is_none")]
     request: Option<Hex>,
     reasons: Vec<String>,
     /// Numbers of the nodes at fault.

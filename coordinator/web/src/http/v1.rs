@@ -5,6 +5,7 @@
 use quorate_coordinator_engine::api::lists;
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -128,12 +129,12 @@ struct SignedStatements {
 }
 
 /// The failure of a request or operation that had been accepted.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Failure {
     /// The same codes as in a problem document.
     code: String,
     message: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<String>,
     reasons: Vec<String>,
     /// Numbers of the nodes at fault.

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
 
 use quorate_audit::export::inert;
 use quorate_client::{Transfer, TransferState, TransferStatus};
+use quorate_formats::message::shortened;
 use quorate_policy::{
     amount::Amount,
     chain::Asset,
@@ -22,7 +23,6 @@ use crate::{
     payouts::{Payout, payment_of},
     verbs::{budgets::relabel, policy::trial::outcome_object},
 };
-use quorate_formats::message::shortened;
 
 /// The first line of a results file. Without the byte order mark Excel does not read UTF-8.
 const HEADING: &str = "\u{feff}line,reference,wallet,recipient,amount,memo,note,state,vouched_by,transaction_hash,fee,transfer_id,detail\n";

@@ -25,6 +25,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -66,13 +67,13 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 /// An entry of the address book, as the coordinator reports it.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct AddressBookEntry {
     list: String,
     chain: String,
     address: String,
     /// The memo that a payment must carry.
-    #[serde(skip_serializing_if = "Option::is_none")]
     tag: Option<String>,
     assets: Vec<String>,
     /// Free text in any script. Show it beside the full address, never in its place.
@@ -85,7 +86,6 @@ struct AddressBookEntry {
     addition: Hex,
     signers: Vec<String>,
     /// The record that removed it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     removal: Option<Hex>,
 }
 
@@ -107,13 +107,13 @@ impl From<wire::ListedAddress> for AddressBookEntry {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct AddressBookPage {
     items: Vec<AddressBookEntry>,
     /// The number of matches on all pages.
     total: usize,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
@@ -316,6 +316,7 @@ fn checked(body: SignedPolicy, kind: RecordKind) -> Result<wire::InstallPolicy, 
 }
 
 /// An addition that collects signatures, or that has them all.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct SubmittedAddition {
     /// The tagged hash of the document, which is also the id of its proposal.
@@ -325,7 +326,6 @@ struct SubmittedAddition {
     /// The signatures still required, one line per group.
     missing: Vec<String>,
     /// The end of its delay. Left out while it collects signatures.
-    #[serde(skip_serializing_if = "Option::is_none")]
     effective_ms: Option<u64>,
     /// Each node's answer, once the signatures are complete.
     nodes: Vec<NodePolicy>,

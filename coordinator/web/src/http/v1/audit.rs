@@ -2,6 +2,7 @@
 
 use quorate_coordinator_store::store::EventRow;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{CURSOR, Call, Form, Hex, LIMIT, Parameter, Problem, Route, each};
@@ -23,13 +24,13 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 /// A row of the coordinator's event table.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct AuditEvent {
     /// From 1, without gaps. Rows before the first one here are in the coordinator's archive.
     seq: u64,
     at_ms: u64,
     kind: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     request_id: Option<Hex>,
     /// JSON, as the exact text that the hash covers.
     detail: String,
@@ -50,11 +51,11 @@ impl From<EventRow> for AuditEvent {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct AuditPage {
     items: Vec<AuditEvent>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 

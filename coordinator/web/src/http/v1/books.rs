@@ -8,6 +8,7 @@ use quorate_proto::{
     v1::{Failure, FailureCode},
 };
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{Call, Form, Hex, ID, Parameter, Problem, Route, each, requests::WALLET};
@@ -51,6 +52,7 @@ struct SignedPages {
 }
 
 /// The extent of the books on one chain.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 pub(super) struct BookProgress {
     chain: String,
@@ -63,9 +65,7 @@ pub(super) struct BookProgress {
     block_hash: String,
     block_ms: u64,
     /// Every balance was compared with the chain at this block or later. Left out until then.
-    #[serde(skip_serializing_if = "Option::is_none")]
     reconciled_block: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     reconciled_ms: Option<u64>,
 }
 
@@ -148,11 +148,11 @@ impl WalletTotal {
 }
 
 /// Totals from the coordinator's index of the books. They are not verified.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WalletTotalList {
     items: Vec<WalletTotal>,
     /// The totals include at least this page. Left out if there are no books.
-    #[serde(skip_serializing_if = "Option::is_none")]
     newest_page: Option<NewestPage>,
 }
 

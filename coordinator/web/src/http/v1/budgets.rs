@@ -3,6 +3,7 @@
 use quorate_coordinator_store::store::RequestId;
 use quorate_proto::v1;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{Call, Form, Parameter, Problem, Route, each, present};
@@ -23,6 +24,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 /// One bound of a budget, as the coordinator sees it. Amounts are decimal numbers in `unit`, such as
 /// `1.5`, and not base units.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct BudgetStatus {
     /// The budget's id in the policy.
@@ -31,38 +33,28 @@ struct BudgetStatus {
     /// payment. `each` is listed only for a request that exceeds it or whose value is unknown.
     bound: String,
     /// The symbol of an asset or a currency. Left out for `count`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     unit: Option<String>,
     /// Only if the budget has a counter for each initiator.
-    #[serde(skip_serializing_if = "Option::is_none")]
     initiator: Option<String>,
     /// Only if the budget has a counter for each wallet.
-    #[serde(skip_serializing_if = "Option::is_none")]
     wallet: Option<String>,
     /// Left out for `each`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     window_ms: Option<u64>,
     /// The bound's value. Left out for `each` if the budget has no such key.
-    #[serde(skip_serializing_if = "Option::is_none")]
     max: Option<String>,
     /// Includes transfers that are about to be signed. Left out for `each`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     used: Option<String>,
     /// The largest payment that fits now. Left out for `each`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     left: Option<String>,
     /// `left` is below `max` less `used`: a quota holder is away or has no quota, or was away for a
     /// payment in the window. Left out otherwise.
-    #[serde(skip_serializing_if = "Option::is_none")]
     reduced: Option<bool>,
     /// The time at which `left` next rises. With `request`, the time from which the request fits if
     /// nothing else is paid.
-    #[serde(skip_serializing_if = "Option::is_none")]
     refills_ms: Option<u64>,
     /// No approval lets a payment exceed the budget.
     hard_cap: bool,
     /// The request's charge. Left out without `request`, or if its value is unknown.
-    #[serde(skip_serializing_if = "Option::is_none")]
     asked: Option<String>,
     /// The request does not fit.
     exceeded: bool,

@@ -2,6 +2,7 @@
 
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -32,6 +33,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 /// The cluster as its coordinator sees it.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Cluster {
     cluster_id: String,
@@ -39,10 +41,8 @@ struct Cluster {
     software: String,
     clock_ms: u64,
     /// A description of any fault of the coordinator's clock.
-    #[serde(skip_serializing_if = "Option::is_none")]
     clock_fault: Option<String>,
     freeze: FreezeState,
-    #[serde(skip_serializing_if = "Option::is_none")]
     policy: Option<PolicyState>,
     suspended: Vec<Suspension>,
     /// Numbers of the nodes against which there is evidence.
@@ -55,7 +55,6 @@ struct Cluster {
     /// coordinator's store is unavailable.
     waiting_complete: bool,
     /// The wallets that do not pay even if the nodes can sign: at most 20. Left out if there is none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     blocked_wallets: Option<Vec<BlockedWallet>>,
 }
 
@@ -76,6 +75,7 @@ impl From<wire::BlockedWallet> for BlockedWallet {
 }
 
 /// A change that waits for signatures or for its delay.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WaitingChange {
     /// `policy`, `addition`, `unfreeze` or `key_operation`. Later releases may add values.
@@ -90,13 +90,10 @@ struct WaitingChange {
     /// The people who can still sign a proposal.
     candidates: Vec<String>,
     /// The wait that starts with the last signature.
-    #[serde(skip_serializing_if = "Option::is_none")]
     delay_ms: Option<u64>,
     /// The time at which it takes effect. Left out while it collects signatures.
-    #[serde(skip_serializing_if = "Option::is_none")]
     effective_ms: Option<u64>,
     /// The end of signature collection.
-    #[serde(skip_serializing_if = "Option::is_none")]
     expires_ms: Option<u64>,
 }
 
@@ -117,18 +114,16 @@ impl From<wire::WaitingItem> for WaitingChange {
 }
 
 /// The freeze state of the cluster.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct FreezeState {
     frozen: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
     since_ms: Option<u64>,
     /// The time at which a signed unfreeze takes effect.
-    #[serde(skip_serializing_if = "Option::is_none")]
     lifts_ms: Option<u64>,
     /// The freezes that an unfreeze has to name.
     standing: Vec<Freeze>,
     /// The numbers of the nodes that lack the freeze that was just submitted. Left out if none does.
-    #[serde(skip_serializing_if = "Option::is_none")]
     lacking: Option<Vec<u32>>,
 }
 
@@ -180,15 +175,16 @@ impl From<wire::Suspended> for Suspension {
 }
 
 /// All credentials that are suspended.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Suspensions {
     suspended: Vec<Suspension>,
     /// The numbers of the nodes that lack the suspension that was just submitted. Left out if none does.
-    #[serde(skip_serializing_if = "Option::is_none")]
     lacking: Option<Vec<u32>>,
 }
 
 /// A signer node.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Node {
     index: u32,
@@ -198,20 +194,18 @@ struct Node {
     drained: bool,
     /// The updates or features that it lacks. The last item is the next step.
     behind: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<NodeStatus>,
 }
 
 /// The status of a connected node.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct NodeStatus {
     software: String,
     /// The round-trip time, in microseconds.
     rtt_us: u64,
     clock_offset_ms: i64,
-    #[serde(skip_serializing_if = "Option::is_none")]
     clock_fault: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     policy: Option<PolicyState>,
     frozen: bool,
     /// Whether it was restored from a backup and is waiting for its peers.
@@ -246,11 +240,11 @@ impl From<wire::NodeInfo> for Node {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct NodePage {
     items: Vec<Node>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 

@@ -6,6 +6,7 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_coordinator_engine::api::{LIST_BYTES, is_final};
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -35,6 +36,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 /// A key operation. The sealed shares of an export are not included; `quorate key export` fetches
 /// them.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Order {
     id: Hex,
@@ -50,9 +52,7 @@ struct Order {
     keys: Vec<OrderKey>,
     created_ms: u64,
     updated_ms: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
     expires_ms: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Failure>,
 }
 
@@ -75,6 +75,7 @@ impl From<wire::OrderStatus> for Order {
 }
 
 /// The progress of an operation on one key.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct OrderKey {
     key_id: Hex,
@@ -83,7 +84,6 @@ struct OrderKey {
     attempt: u32,
     /// From `queued` to `done` or `failed`.
     stage: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Failure>,
 }
 
@@ -100,11 +100,11 @@ impl From<wire::OrderKey> for OrderKey {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct OrderPage {
     items: Vec<Order>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 

@@ -6,6 +6,7 @@ use quorate_policy::{
     chain::{Address, Asset, Chain},
 };
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -58,13 +59,13 @@ pub(super) fn routes() -> Vec<Route> {
 
 /// A payment with its versions. The other members describe its primary version: the oldest signed
 /// one, unless a later one pays more.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Payment {
     /// The request id of the primary version.
     id: Hex,
     state: RequestState,
     wallet: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     chain: Option<String>,
     initiator: String,
     idempotency_key: String,
@@ -87,6 +88,7 @@ struct Payment {
 }
 
 /// One request of a payment: the original, a fee bump or a cancellation.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct PaymentVersion {
     /// The request id.
@@ -97,12 +99,10 @@ struct PaymentVersion {
     transfers: Vec<Transfer>,
     /// In the notation of the chain. On Solana only for the initiator and operators, because it is
     /// the signature.
-    #[serde(skip_serializing_if = "Option::is_none")]
     transaction_hash: Option<String>,
     /// People who approved this version, or the version in `approvals_from`.
     approvers: Vec<String>,
     /// The earlier version whose approvals this one inherited.
-    #[serde(skip_serializing_if = "Option::is_none")]
     approvals_from: Option<Hex>,
 }
 
@@ -165,12 +165,12 @@ impl From<search::Payment> for Payment {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct PaymentPage {
     /// May be empty before the last page: the work for one page is bounded.
     items: Vec<Payment>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 

@@ -3,6 +3,7 @@
 use quorate_policy::{governance::MAX_SIGNATURES, statement::SignedStatement};
 use quorate_proto::{convert::at_most, v1 as wire};
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{Call, Failure, Form, Hex, Parameter, Problem, Route, each, present};
@@ -56,6 +57,7 @@ impl SignedPolicy {
 }
 
 /// One version of the policy.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Policy {
     version: u64,
@@ -67,7 +69,6 @@ struct Policy {
     effective_ms: u64,
     active: bool,
     /// For a submitted policy: `tighten` or `loosen`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     change: Option<String>,
     /// For a submitted policy: the reasons why it is not in force at once.
     waits: Vec<String>,
@@ -93,12 +94,11 @@ impl From<wire::PolicyInfo> for Policy {
 }
 
 /// A node's answer to a policy.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 pub(super) struct NodePolicy {
     index: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
     state: Option<PolicyState>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Failure>,
 }
 
@@ -113,6 +113,7 @@ impl From<wire::NodePolicy> for NodePolicy {
 }
 
 /// The policy that a node or the coordinator follows.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 pub(super) struct PolicyState {
     version: u64,
@@ -120,7 +121,6 @@ pub(super) struct PolicyState {
     effective_ms: u64,
     active: bool,
     /// The version that is accepted but not yet in force.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pending_version: Option<u64>,
 }
 

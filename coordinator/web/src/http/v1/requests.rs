@@ -10,6 +10,7 @@ use quorate_coordinator_store::{
 };
 use quorate_policy::id::WalletId;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -78,11 +79,11 @@ struct SignedStatement {
     statement: Hex,
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct RequestPage {
     items: Vec<Request>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 

@@ -6,6 +6,7 @@ use quorate_formats::statement::{
 };
 use quorate_policy::document::Document;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -71,6 +72,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 /// A statement without its rows. Amounts are in base units, and can be negative.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct StatementSummary {
     wallet: String,
@@ -80,10 +82,8 @@ struct StatementSummary {
     unit: String,
     decimals: u8,
     /// Left out if the period's start is open.
-    #[serde(skip_serializing_if = "Option::is_none")]
     from_ms: Option<u64>,
     /// Left out if the period's end is open.
-    #[serde(skip_serializing_if = "Option::is_none")]
     until_ms: Option<u64>,
     /// The sum of all rows before the period.
     opening_balance: String,
@@ -92,7 +92,6 @@ struct StatementSummary {
     /// The opening balance plus the rows of all pages.
     closing_balance: String,
     /// Left out if the books have no block of the chain.
-    #[serde(skip_serializing_if = "Option::is_none")]
     progress: Option<BookProgress>,
     /// Empty if the period is complete and reconciled.
     warnings: Vec<StatementWarning>,
@@ -158,6 +157,7 @@ impl From<Warning> for StatementWarning {
 }
 
 /// A row of the books, as docs/reference/books.md defines it, with the balance after it.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct StatementRow {
     id: String,
@@ -171,18 +171,13 @@ struct StatementRow {
     amount: String,
     /// The opening balance plus all rows up to this one.
     balance: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     transaction_hash: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     request_id: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     counterparty: Option<String>,
     /// The counterparty's label in the policy or the address book.
-    #[serde(skip_serializing_if = "Option::is_none")]
     label: Option<String>,
     marks: Vec<String>,
     /// The id of the row that this one cancels.
-    #[serde(skip_serializing_if = "Option::is_none")]
     reverses: Option<String>,
     /// The transfers or requests that the row belongs to, if the coordinator still has them.
     payments: Vec<StatementPayment>,
@@ -226,14 +221,13 @@ impl From<PaymentReference> for StatementPayment {
 
 /// A part of a statement from the coordinator's index of the books. It is not verified, so never
 /// credit customers from it. Later pages show the books as they were for the first.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct StatementPage {
     /// Only on the first page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     summary: Option<StatementSummary>,
     items: Vec<StatementRow>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 

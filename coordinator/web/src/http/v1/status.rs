@@ -6,6 +6,7 @@ use prost::Message as _;
 use quorate_coordinator_store::state::State;
 use quorate_proto::v1 as wire;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use sha2::{Digest as _, Sha256};
 use utoipa::{
     PartialSchema, ToSchema,
@@ -37,6 +38,7 @@ impl PartialSchema for RequestState {
 impl ToSchema for RequestState {}
 
 /// A request as the coordinator sees it. Verify its signatures before you use them.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 pub(super) struct Request {
     /// The digest of the intent.
@@ -52,14 +54,12 @@ pub(super) struct Request {
     lines: Vec<String>,
     /// The reasons why it was denied or is waiting.
     reasons: Vec<Reason>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     needs: Option<Needs>,
     approvals: Vec<Approval>,
     /// The signatures that the transaction needs, in its order. Only for the initiator and
     /// operators.
     signatures: Vec<Hex>,
     /// The signed transaction, ready to broadcast. Only for the initiator and operators.
-    #[serde(skip_serializing_if = "Option::is_none")]
     signed_tx: Option<Hex>,
     /// Numbers of the nodes that signed.
     signers: Vec<u32>,
@@ -67,13 +67,10 @@ pub(super) struct Request {
     policy_hash: Hex,
     created_ms: u64,
     updated_ms: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Failure>,
     /// The time until which it counts against a limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     booked_until_ms: Option<u64>,
     /// The request that it replaces, or would have replaced had it been signed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     replaces: Option<Hex>,
     /// The duration of each phase, in microseconds.
     timings_us: BTreeMap<String, u64>,
@@ -127,15 +124,14 @@ impl From<wire::RequestStatus> for Request {
 }
 
 /// One reason of a verdict.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 pub(super) struct Reason {
     /// A stable, machine-readable code.
     code: String,
     /// The rule of the policy that it comes from.
-    #[serde(skip_serializing_if = "Option::is_none")]
     rule: Option<String>,
     message: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     remedy: Option<String>,
 }
 
@@ -151,12 +147,11 @@ impl From<wire::Reason> for Reason {
 }
 
 /// The conditions that a request is waiting for.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 pub(super) struct Needs {
     groups: Vec<GroupNeed>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     not_before_ms: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     expires_ms: Option<u64>,
 }
 

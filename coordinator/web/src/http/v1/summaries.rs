@@ -3,6 +3,7 @@
 use quorate_coordinator_store::store::RequestId;
 use quorate_policy::{reading, tally::CheckedNodeSummary};
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{Call, Form, Hex, ID, Parameter, Problem, Route};
@@ -42,16 +43,15 @@ struct Readings {
 }
 
 /// One node's transaction summary.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct NodeReading {
     node: u16,
     /// `agrees`, `behind`, `differs`, `set_aside` or `silent`.
     verdict: String,
     /// The text that the node has signed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     text: Option<String>,
     /// Verify it under the node's identity in your own cluster file.
-    #[serde(skip_serializing_if = "Option::is_none")]
     signature: Option<Hex>,
 }
 

@@ -7,6 +7,7 @@ use quorate_proto::{
     v1 as wire,
 };
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use sha2::{Digest as _, Sha256};
 use utoipa::{
     PartialSchema, ToSchema,
@@ -44,6 +45,7 @@ impl PartialSchema for TransferState {
 impl ToSchema for TransferState {}
 
 /// A transfer as the coordinator sees it.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 pub(super) struct TransferStatus {
     /// The digest of the intent. It is also the id of the request to approve or cancel.
@@ -53,12 +55,10 @@ pub(super) struct TransferStatus {
     /// The source of `state`: `coordinator`, `nodes`, `relayer`, `observers` or `approvers`.
     vouched_by: String,
     /// Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     unknown_reason: Option<String>,
     /// One sentence about the state.
     detail: String,
     /// Left out if nobody has to act.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_step: Option<String>,
     /// Changes whenever the status changes.
     revision: String,
@@ -75,16 +75,12 @@ pub(super) struct TransferStatus {
     amount_text: String,
     /// The base units that the recipient got, as the relayer reports. Only if they differ from
     /// `amount`, as with a token that takes a fee.
-    #[serde(skip_serializing_if = "Option::is_none")]
     amount_received: Option<String>,
     /// That amount with its unit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     amount_received_text: Option<String>,
     recipient: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     memo: Option<String>,
     /// The fee cap in force, in base units of the chain's coin.
-    #[serde(skip_serializing_if = "Option::is_none")]
     fee_cap: Option<String>,
     created_ms: u64,
     updated_ms: u64,
@@ -92,24 +88,18 @@ pub(super) struct TransferStatus {
     expires_ms: u64,
     /// The reasons why it was denied or is waiting.
     reasons: Vec<Reason>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     needs: Option<Needs>,
     /// The current round, from 0.
     round: u32,
     /// Oldest first.
     attempts: Vec<TransferAttempt>,
     /// The hash of the included attempt, or else of the latest signed one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     transaction_hash: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     explorer_url: Option<String>,
     /// The hash of the cancellation that the relayer reports in place of the payment.
-    #[serde(skip_serializing_if = "Option::is_none")]
     cancellation_hash: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     report: Option<ChainReport>,
     /// The request id of a retry or an ending that waits for approvals.
-    #[serde(skip_serializing_if = "Option::is_none")]
     retry_id: Option<Hex>,
 }
 
@@ -168,16 +158,15 @@ impl From<ShownTransfer> for TransferStatus {
 }
 
 /// One transaction for a transfer. The chain confirms at most one per round.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct TransferAttempt {
     /// Its request id.
     id: Hex,
     state: RequestState,
     round: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
     transaction_hash: Option<String>,
     created_ms: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Failure>,
 }
 
@@ -195,6 +184,7 @@ impl From<wire::TransferAttempt> for TransferAttempt {
 }
 
 /// The relayer's latest report about a transfer. It is not verified.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct ChainReport {
     reported_by: String,
@@ -202,17 +192,12 @@ struct ChainReport {
     /// `blocked`, `sent`, `included`, `final` or `unpaid`.
     outcome: String,
     /// The hash of an attempt; for `unpaid`, of the transaction that used the conflict key.
-    #[serde(skip_serializing_if = "Option::is_none")]
     transaction_hash: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     block: Option<u64>,
     /// The fee paid, in base units of the chain's coin.
-    #[serde(skip_serializing_if = "Option::is_none")]
     fee: Option<String>,
     /// For `blocked` and `unpaid`: a code such as `no_gas`, `fee_above_cap` or `reverted`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     detail: Option<String>,
 }
 

@@ -7,6 +7,7 @@ use prost::bytes::Bytes;
 use quorate_policy::id::WalletId;
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -82,6 +83,7 @@ struct TransferDraft {
 
 /// The fields of a transfer's payload. Compare `recipient` and `fee_cap` with your own values, and
 /// put the written amount into the payload, so that the nodes check `asset` and `amount`.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct PreparedTransfer {
     chain: String,
@@ -92,34 +94,31 @@ struct PreparedTransfer {
     /// In its canonical spelling.
     recipient: String,
     /// In base units.
-    #[serde(skip_serializing_if = "Option::is_none")]
     fee_cap: Option<String>,
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct TransferPage {
     items: Vec<TransferStatus>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
 /// The nodes' closing commitments for a transfer, or the reason why it is not closed.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct TransferClosing {
     transfer_id: Hex,
     /// One for each node that has committed. Empty until they reach the quorum.
     commitments: Vec<Hex>,
     /// Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     unknown_reason: Option<String>,
     /// For `key_taken`: the request that has the idempotency key, as nodes report it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     key_holder: Option<Hex>,
     /// The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,
     /// `coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no
     /// attempt. Once the transfer has stopped, it is the key of the first round that may have paid.
-    #[serde(skip_serializing_if = "Option::is_none")]
     conflict_key: Option<String>,
     /// For a `void` without closing commitments: the non-signing commitments of all members.
     waivers: Vec<Hex>,

@@ -12,6 +12,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1::{self as wire, FailureCode};
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{CURSOR, Call, Hex, LIMIT, NAME, Parameter, Problem, Route, present};
@@ -34,6 +35,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 /// A wallet, as the untrusted coordinator reports it. Client libraries compare it with their pins.
 /// Addresses to fund come from `quorate key address`, or from a library with pins.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Wallet {
     id: String,
@@ -43,29 +45,23 @@ struct Wallet {
     ready: bool,
     /// The derivation path from the root key to the wallet's key.
     path: Vec<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<WalletKey>,
     /// Unverified. Never pay to it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     address: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     children: Option<WalletChildren>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     suffixed_children: Option<WalletChildren>,
     /// The highest deposit index that the watcher follows. Left out in a list, and without books.
-    #[serde(skip_serializing_if = "Option::is_none")]
     last_watched_index: Option<u32>,
     /// The delays that can apply to its requests. Left out if there are none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     delays: Option<Vec<WalletDelay>>,
 }
 
 /// The delay of a rule, a budget or a restriction. A request's lifetime must include it.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WalletDelay {
     delay_ms: u64,
     /// The initiators to whom it applies. Left out if it applies to all.
-    #[serde(skip_serializing_if = "Option::is_none")]
     initiators: Option<Vec<String>>,
 }
 
@@ -88,6 +84,7 @@ fn delays_of(document: &Document, wallet: &str) -> Option<Vec<WalletDelay>> {
 
 /// The range of a wallet's deposit addresses: `suffixed_children` if it has a `suffix`, and otherwise
 /// `children`. A client that ignores the suffix thus gets no range instead of wrong addresses.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WalletChildren {
     /// The derivation path from the root key to the step before the index.
@@ -97,7 +94,6 @@ struct WalletChildren {
     /// The highest index.
     last: u32,
     /// The steps after the index. Left out if there are none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     suffix: Option<Vec<u32>>,
 }
 
@@ -167,11 +163,11 @@ impl Wallet {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WalletPage {
     items: Vec<Wallet>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
@@ -198,11 +194,11 @@ impl From<&AddressEntry> for Recipient {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct RecipientPage {
     items: Vec<Recipient>,
     /// Left out on the last page. Valid until the policy changes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
