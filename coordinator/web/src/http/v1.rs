@@ -5,13 +5,15 @@
 use quorate_coordinator_engine::api::lists;
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
     Problem,
+    call::Call,
     hexadecimal::{self, Hex},
     problem,
-    route::{Call, Form, Parameter, Route},
+    route::{Form, Parameter, Route},
 };
 
 mod addresses;
@@ -81,6 +83,11 @@ impl Call {
         hexadecimal::array(ID.name, self.text(&ID).unwrap_or_default())
     }
 
+    /// Parses a parameter of exactly `N` bytes.
+    fn bytes<const N: usize>(&self, parameter: &Parameter) -> Result<Option<[u8; N]>, Problem> {
+        self.text(parameter).map(|text| hexadecimal::array(parameter.name, text)).transpose()
+    }
+
     fn limit(&self) -> Result<u32, Problem> {
         Ok(self.number(&LIMIT)?.unwrap_or(lists::DEFAULT_PAGE))
     }
@@ -102,11 +109,12 @@ impl Call {
     }
 }
 
-/// Converts a wire field in which zero or the empty string means absent.
+/// Converts a wire field in which zero, an empty string or an empty list means absent.
 fn present<T: Default + PartialEq>(value: T) -> Option<T> {
     (value != T::default()).then_some(value)
 }
 
+/// Converts a list of wire values to their JSON types.
 fn each<W, T: From<W>>(list: Vec<W>) -> Vec<T> {
     list.into_iter().map(T::from).collect()
 }
@@ -121,12 +129,12 @@ struct SignedStatements {
 }
 
 /// The failure of a request or operation that had been accepted.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Failure {
     /// The same codes as in a problem document.
     code: String,
     message: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<String>,
     reasons: Vec<String>,
     /// Numbers of the nodes at fault.
@@ -136,7 +144,7 @@ struct Failure {
 impl From<wire::Failure> for Failure {
     fn from(wire: wire::Failure) -> Self {
         Self {
-            code: problem::word(wire.code()),
+            code: problem::code_name(wire.code()),
             message: wire.message,
             hint: present(wire.hint),
             reasons: wire.reasons,

@@ -2,6 +2,7 @@
 
 use quorate_coordinator_store::store::EventRow;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{CURSOR, Call, Form, Hex, LIMIT, Parameter, Problem, Route, each};
@@ -23,13 +24,13 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 /// A row of the coordinator's event table.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct AuditEvent {
     /// From 1, without gaps. Rows before the first one here are in the coordinator's archive.
     seq: u64,
     at_ms: u64,
     kind: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     request_id: Option<Hex>,
     /// JSON, as the exact text that the hash covers.
     detail: String,
@@ -50,11 +51,11 @@ impl From<EventRow> for AuditEvent {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct AuditPage {
     items: Vec<AuditEvent>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
@@ -63,11 +64,14 @@ async fn export(call: Call) -> Result<AuditPage, Problem> {
         bytes.try_into().ok().map(u64::from_be_bytes).filter(|seq| *seq <= MAX_NUMBER)
     })?;
     let after = cursor.max(call.number(&AFTER)?).unwrap_or(0);
+
+    // One more row shows whether another page follows.
     let mut rows = call.calls.operator()?.events(after, call.limit()?.saturating_add(1)).await?;
     let length = call.page_length()?;
-    let has_more = rows.len() > length;
-    rows.truncate(length);
-    let next_cursor =
-        rows.last().filter(|_| has_more).map(|last| hex::encode(last.seq.to_be_bytes()));
+    let mut next_cursor = None;
+    if rows.len() > length {
+        rows.truncate(length);
+        next_cursor = rows.last().map(|last| hex::encode(last.seq.to_be_bytes()));
+    }
     Ok(AuditPage { items: each(rows), next_cursor })
 }

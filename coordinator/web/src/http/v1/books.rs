@@ -1,16 +1,17 @@
 //! The books: the watcher's signed pages, and each wallet's totals.
 
 use quorate_coordinator_engine::api::books::{self, BooksStatus};
+use quorate_formats::statement::Unit;
 use quorate_policy::{document::Document, id::WalletId};
 use quorate_proto::{
     books::{ChainProgress, MAX_BATCH_PAGES, PageHash},
     v1::{Failure, FailureCode},
 };
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use super::{Call, Form, Hex, ID, Parameter, Problem, Route, each, hexadecimal, requests::WALLET};
-use quorate_formats::statement::Unit;
+use super::{Call, Form, Hex, ID, Parameter, Problem, Route, each, requests::WALLET};
 
 const AFTER: Parameter = Parameter {
     name: "after",
@@ -51,6 +52,7 @@ struct SignedPages {
 }
 
 /// The extent of the books on one chain.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 pub(super) struct BookProgress {
     chain: String,
@@ -63,9 +65,7 @@ pub(super) struct BookProgress {
     block_hash: String,
     block_ms: u64,
     /// Every balance was compared with the chain at this block or later. Left out until then.
-    #[serde(skip_serializing_if = "Option::is_none")]
     reconciled_block: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     reconciled_ms: Option<u64>,
 }
 
@@ -148,17 +148,17 @@ impl WalletTotal {
 }
 
 /// Totals from the coordinator's index of the books. They are not verified.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WalletTotalList {
     items: Vec<WalletTotal>,
     /// The totals include at least this page. Left out if there are no books.
-    #[serde(skip_serializing_if = "Option::is_none")]
     newest_page: Option<NewestPage>,
 }
 
 async fn pages(call: Call) -> Result<SignedPages, Problem> {
-    let after = call.text(&AFTER).map(|text| hexadecimal::array::<32>(AFTER.name, text));
-    let (after, limit) = (after.transpose()?, call.number(&PAGE_LIMIT)?.unwrap_or(0));
+    let after = call.bytes::<32>(&AFTER)?;
+    let limit = call.number(&PAGE_LIMIT)?.unwrap_or(0);
     let found = call.calls.book_pages(after.map(PageHash::from), limit).await?;
     let pages = found.pages.into_iter().map(|signed| {
         let page = String::from_utf8(signed.page.into())
@@ -171,7 +171,8 @@ async fn pages(call: Call) -> Result<SignedPages, Problem> {
 async fn totals(call: Call) -> Result<WalletTotalList, Problem> {
     let wallet = call.parsed(&WALLET, WalletId::parse)?.map(|id| id.to_string());
     let newest_page = call.calls.books_status().await?.map(NewestPage::from);
-    let (totals, policy) = (call.calls.wallet_totals(wallet).await?, call.calls.active_policy()?);
+    let totals = call.calls.wallet_totals(wallet).await?;
+    let policy = call.calls.active_policy()?;
     let items = totals.into_iter().map(|total| WalletTotal::new(policy.document(), total));
     Ok(WalletTotalList { items: items.collect(), newest_page })
 }

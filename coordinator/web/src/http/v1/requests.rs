@@ -10,6 +10,7 @@ use quorate_coordinator_store::{
 };
 use quorate_policy::id::WalletId;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -19,8 +20,9 @@ use super::{
 };
 use crate::http::{
     Problem,
-    hexadecimal::{self, Hex},
-    route::{Call, Form, MAX_NUMBER, Parameter, Route, shape},
+    call::Call,
+    hexadecimal::Hex,
+    route::{Form, MAX_NUMBER, Parameter, Route, shape},
 };
 
 pub(super) const REVISION: Parameter = Parameter {
@@ -77,11 +79,11 @@ struct SignedStatement {
     statement: Hex,
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct RequestPage {
     items: Vec<Request>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
@@ -95,13 +97,12 @@ async fn explain(call: Call, body: Submission) -> Result<Request, Problem> {
 
 async fn status(call: Call) -> Result<Request, Problem> {
     let id = RequestId::from_bytes(call.id()?);
-    let known =
-        call.text(&REVISION).map(|text| hexadecimal::array(REVISION.name, text)).transpose()?;
+    let known = call.bytes(&REVISION)?;
     let Some(wait_ms @ 1..) = call.number::<u64>(&WAIT)? else {
         return Ok(call.calls.status(id).await?.into());
     };
     // The channel closes when the request has ended.
-    let (mut changes, _place) = call.calls.follow(id).await?;
+    let (mut changes, _slot) = call.calls.follow(id).await?;
     tokio::select! {
         _ = changes.wait_for(|status| known.is_some_and(|known| revision(status) != known)) => {}
         () = call.poll_deadline(wait_ms) => {}

@@ -1,8 +1,12 @@
 //! Account statements, as pages of JSON and as CSV.
 
 use quorate_coordinator_engine::api::books::{KindSum, PaymentReference};
+use quorate_formats::statement::{
+    AccountStatement, Period, PeriodInput, ScopeError, StatementLine, StatementScope, Warning, Zone,
+};
 use quorate_policy::document::Document;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -11,9 +15,6 @@ use super::{
 use crate::{
     http::route::MAX_NUMBER,
     statement::{self, CsvFile},
-};
-use quorate_formats::statement::{
-    AccountStatement, Period, PeriodInput, ScopeError, StatementLine, StatementScope, Warning, Zone,
 };
 
 const WALLET: Parameter = Parameter {
@@ -71,6 +72,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 /// A statement without its rows. Amounts are in base units, and can be negative.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct StatementSummary {
     wallet: String,
@@ -80,10 +82,8 @@ struct StatementSummary {
     unit: String,
     decimals: u8,
     /// Left out if the period's start is open.
-    #[serde(skip_serializing_if = "Option::is_none")]
     from_ms: Option<u64>,
     /// Left out if the period's end is open.
-    #[serde(skip_serializing_if = "Option::is_none")]
     until_ms: Option<u64>,
     /// The sum of all rows before the period.
     opening_balance: String,
@@ -92,7 +92,6 @@ struct StatementSummary {
     /// The opening balance plus the rows of all pages.
     closing_balance: String,
     /// Left out if the books have no block of the chain.
-    #[serde(skip_serializing_if = "Option::is_none")]
     progress: Option<BookProgress>,
     /// Empty if the period is complete and reconciled.
     warnings: Vec<StatementWarning>,
@@ -158,6 +157,7 @@ impl From<Warning> for StatementWarning {
 }
 
 /// A row of the books, as docs/reference/books.md defines it, with the balance after it.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct StatementRow {
     id: String,
@@ -171,18 +171,13 @@ struct StatementRow {
     amount: String,
     /// The opening balance plus all rows up to this one.
     balance: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     transaction_hash: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     request_id: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     counterparty: Option<String>,
     /// The counterparty's label in the policy or the address book.
-    #[serde(skip_serializing_if = "Option::is_none")]
     label: Option<String>,
     marks: Vec<String>,
     /// The id of the row that this one cancels.
-    #[serde(skip_serializing_if = "Option::is_none")]
     reverses: Option<String>,
     /// The transfers or requests that the row belongs to, if the coordinator still has them.
     payments: Vec<StatementPayment>,
@@ -226,41 +221,41 @@ impl From<PaymentReference> for StatementPayment {
 
 /// A part of a statement from the coordinator's index of the books. It is not verified, so never
 /// credit customers from it. Later pages show the books as they were for the first.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct StatementPage {
     /// Only on the first page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     summary: Option<StatementSummary>,
     items: Vec<StatementRow>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
 fn period(call: &Call) -> Result<(Period, Zone), Problem> {
-    let [month, from, to, time_zone] = [&MONTH, &FIRST, &LAST, &TIME_ZONE].map(|it| call.text(it));
-    let (from_ms, until_ms) = (call.number(&FROM)?, call.number(&UNTIL)?);
-    let (has_texts, has_numbers) = (from.or(to).is_some(), from_ms.or(until_ms).is_some());
+    let [month, from, to, time_zone] =
+        [&MONTH, &FIRST, &LAST, &TIME_ZONE].map(|parameter| call.text(parameter));
+    let from_ms = call.number(&FROM)?;
+    let until_ms = call.number(&UNTIL)?;
+    let has_texts = from.or(to).is_some();
+    let has_numbers = from_ms.or(until_ms).is_some();
     if month.is_some() && (has_texts || has_numbers) {
-        return Err(Problem::malformed(
-            MONTH.name,
-            "month excludes from, to, from_ms and until_ms",
-        ));
+        let message = "month excludes from, to, from_ms and until_ms";
+        return Err(Problem::malformed(MONTH.name, message));
     }
     if has_texts && has_numbers {
         return Err(Problem::malformed(FROM.name, "from_ms and until_ms exclude from and to"));
     }
 
     // Read alone first, so that a problem names the parameter at fault.
-    let at = |name| move |error: ScopeError| Problem::malformed(name, error.to_string());
-    PeriodInput { from, ..PeriodInput::default() }.read().map_err(at(FIRST.name))?;
+    PeriodInput { from, ..PeriodInput::default() }.read().map_err(Problem::invalid(FIRST.name))?;
     let (period, zone) =
         PeriodInput { month, from, to, time_zone }.read().map_err(|error| match error {
             ScopeError::Month | ScopeError::TimeZone => error.into(),
-            _ => at(LAST.name)(error),
+            _ => Problem::malformed(LAST.name, error),
         })?;
-    let period =
-        if has_numbers { Period::new(from_ms, until_ms).map_err(at(UNTIL.name))? } else { period };
+    if has_numbers {
+        return Ok((Period::new(from_ms, until_ms).map_err(Problem::invalid(UNTIL.name))?, zone));
+    }
     Ok((period, zone))
 }
 
@@ -272,8 +267,10 @@ fn scope(call: &Call, policy: &Document) -> Result<StatementScope, Problem> {
 }
 
 async fn page(call: Call) -> Result<StatementPage, Problem> {
-    let (installed, limit) = (call.calls.active_policy()?, call.limit()?);
-    let (calls, policy) = (&call.calls, installed.document());
+    let installed = call.calls.active_policy()?;
+    let limit = call.limit()?;
+    let calls = &call.calls;
+    let policy = installed.document();
     let scope = scope(&call, policy)?;
     let (summary, list) = match call.text(&CURSOR) {
         Some(cursor) => (None, statement::following(calls, policy, &scope, cursor, limit).await?),

@@ -1,9 +1,9 @@
 //! The nodes' signed transaction summaries (`readings` in the API).
 
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::reading;
-use quorate_policy::tally::CheckedNodeSummary;
+use quorate_policy::{reading, tally::CheckedNodeSummary};
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{Call, Form, Hex, ID, Parameter, Problem, Route};
@@ -43,25 +43,24 @@ struct Readings {
 }
 
 /// One node's transaction summary.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct NodeReading {
     node: u16,
     /// `agrees`, `behind`, `differs`, `set_aside` or `silent`.
     verdict: String,
     /// The text that the node has signed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     text: Option<String>,
     /// Verify it under the node's identity in your own cluster file.
-    #[serde(skip_serializing_if = "Option::is_none")]
     signature: Option<Hex>,
 }
 
 impl From<&CheckedNodeSummary> for NodeReading {
-    fn from(said: &CheckedNodeSummary) -> Self {
-        let signed = said.signed.as_ref();
+    fn from(summary: &CheckedNodeSummary) -> Self {
+        let signed = summary.signed.as_ref();
         Self {
-            node: said.node,
-            verdict: said.verdict.as_str().to_owned(),
+            node: summary.node,
+            verdict: summary.verdict.as_str().to_owned(),
             text: signed.map(reading::SignedNodeSummary::text),
             signature: signed.map(|signed| Hex::of(signed.signature())),
         }

@@ -7,6 +7,7 @@ use prost::bytes::Bytes;
 use quorate_policy::id::WalletId;
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{
@@ -17,8 +18,9 @@ use super::{
 };
 use crate::http::{
     Problem,
-    hexadecimal::{self, Hex},
-    route::{Call, Form, Parameter, Route, shape},
+    call::Call,
+    hexadecimal::Hex,
+    route::{Form, Parameter, Route, shape},
 };
 
 const STATE: Parameter = Parameter {
@@ -81,6 +83,7 @@ struct TransferDraft {
 
 /// The fields of a transfer's payload. Compare `recipient` and `fee_cap` with your own values, and
 /// put the written amount into the payload, so that the nodes check `asset` and `amount`.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct PreparedTransfer {
     chain: String,
@@ -91,34 +94,31 @@ struct PreparedTransfer {
     /// In its canonical spelling.
     recipient: String,
     /// In base units.
-    #[serde(skip_serializing_if = "Option::is_none")]
     fee_cap: Option<String>,
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct TransferPage {
     items: Vec<TransferStatus>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
 /// The nodes' closing commitments for a transfer, or the reason why it is not closed.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct TransferClosing {
     transfer_id: Hex,
     /// One for each node that has committed. Empty until they reach the quorum.
     commitments: Vec<Hex>,
     /// Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     unknown_reason: Option<String>,
     /// For `key_taken`: the request that has the idempotency key, as nodes report it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     key_holder: Option<Hex>,
     /// The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,
     /// `coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no
     /// attempt. Once the transfer has stopped, it is the key of the first round that may have paid.
-    #[serde(skip_serializing_if = "Option::is_none")]
     conflict_key: Option<String>,
     /// For a `void` without closing commitments: the non-signing commitments of all members.
     waivers: Vec<Hex>,
@@ -190,8 +190,7 @@ async fn look_up(call: Call) -> Result<TransferStatus, Problem> {
 async fn status(call: Call) -> Result<TransferStatus, Problem> {
     let transfer_id = Bytes::copy_from_slice(&call.id()?);
     let query = wire::TransferQuery { transfer_id, ..Default::default() };
-    let known =
-        call.text(&REVISION).map(|text| hexadecimal::array(REVISION.name, text)).transpose()?;
+    let known = call.bytes(&REVISION)?;
     if let Some(wait_ms @ 1..) = call.number::<u64>(&WAIT)? {
         let changes = call.calls.follow_transfer(query.clone()).await?;
         let mut changes = pin!(changes.take_until(call.poll_deadline(wait_ms)));
@@ -211,11 +210,11 @@ async fn closing(call: Call) -> Result<TransferClosing, Problem> {
     let closing = call.calls.transfer_closing(query).await?;
     Ok(TransferClosing {
         transfer_id: Hex(closing.transfer_id),
-        commitments: closing.commitments.into_iter().map(Hex).collect(),
+        commitments: Hex::all(closing.commitments),
         unknown_reason: present(closing.unknown_reason),
-        key_holder: Hex::present(closing.key_holder),
+        key_holder: present(closing.key_holder).map(Hex),
         conflict_key: present(closing.conflict_key),
-        waivers: closing.waivers.into_iter().map(Hex).collect(),
+        waivers: Hex::all(closing.waivers),
     })
 }
 

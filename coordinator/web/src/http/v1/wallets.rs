@@ -10,11 +10,13 @@ use quorate_policy::{
     id::WalletId,
     rule_keys::escalation_rules,
 };
-use quorate_proto::v1::{self as wire, Failure, FailureCode};
+use quorate_proto::v1::{self as wire, FailureCode};
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use super::{CURSOR, Call, Hex, LIMIT, NAME, Parameter, Problem, Route, present};
+use crate::http::refuse;
 
 const WALLET: Parameter =
     Parameter { name: "id", about: "The wallet's id in the policy.", form: NAME };
@@ -24,7 +26,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/v1/wallets", list)
             .named("listWallets", "List the wallets of the active policy")
             .with(&[LIMIT, CURSOR]),
-        Route::get("/v1/wallets/{id}", one).named("getWallet", "Read a wallet").with(&[WALLET]),
+        Route::get("/v1/wallets/{id}", read).named("getWallet", "Read a wallet").with(&[WALLET]),
         Route::get("/v1/allowlist", allowlist)
             .named("listAllowlist", "List the recipients that the active policy names")
             .with(&[LIMIT, CURSOR]),
@@ -33,6 +35,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 /// A wallet, as the untrusted coordinator reports it. Client libraries compare it with their pins.
 /// Addresses to fund come from `quorate key address`, or from a library with pins.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct Wallet {
     id: String,
@@ -42,29 +45,23 @@ struct Wallet {
     ready: bool,
     /// The derivation path from the root key to the wallet's key.
     path: Vec<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<WalletKey>,
     /// Unverified. Never pay to it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     address: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     children: Option<WalletChildren>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     suffixed_children: Option<WalletChildren>,
     /// The highest deposit index that the watcher follows. Left out in a list, and without books.
-    #[serde(skip_serializing_if = "Option::is_none")]
     last_watched_index: Option<u32>,
     /// The delays that can apply to its requests. Left out if there are none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     delays: Option<Vec<WalletDelay>>,
 }
 
 /// The delay of a rule, a budget or a restriction. A request's lifetime must include it.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WalletDelay {
     delay_ms: u64,
     /// The initiators to whom it applies. Left out if it applies to all.
-    #[serde(skip_serializing_if = "Option::is_none")]
     initiators: Option<Vec<String>>,
 }
 
@@ -87,6 +84,7 @@ fn delays_of(document: &Document, wallet: &str) -> Option<Vec<WalletDelay>> {
 
 /// The range of a wallet's deposit addresses: `suffixed_children` if it has a `suffix`, and otherwise
 /// `children`. A client that ignores the suffix thus gets no range instead of wrong addresses.
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WalletChildren {
     /// The derivation path from the root key to the step before the index.
@@ -96,7 +94,6 @@ struct WalletChildren {
     /// The highest index.
     last: u32,
     /// The steps after the index. Left out if there are none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     suffix: Option<Vec<u32>>,
 }
 
@@ -166,11 +163,11 @@ impl Wallet {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WalletPage {
     items: Vec<Wallet>,
     /// Left out on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
@@ -197,11 +194,11 @@ impl From<&AddressEntry> for Recipient {
     }
 }
 
+#[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct RecipientPage {
     items: Vec<Recipient>,
     /// Left out on the last page. Valid until the policy changes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
 
@@ -222,12 +219,12 @@ fn find(call: &Call) -> Result<wire::WalletInfo, Problem> {
     let id = call.text(&WALLET).unwrap_or_default();
     let found = call.calls.wallets_from(id, 1)?.pop().filter(|wallet| wallet.id == id);
     found.ok_or_else(|| {
-        let failure = Failure::new(FailureCode::Unknown, "the active policy has no such wallet");
-        Problem::from(failure.hint("list the wallets")).field(WALLET.name)
+        let message = "the active policy has no such wallet";
+        refuse(FailureCode::Unknown, message, "list the wallets").field(WALLET.name)
     })
 }
 
-async fn one(call: Call) -> Result<Wallet, Problem> {
+async fn read(call: Call) -> Result<Wallet, Problem> {
     let mut wallet = Wallet::new(find(&call)?, call.calls.active_policy()?.document());
     if wallet.children.is_some() || wallet.suffixed_children.is_some() {
         wallet.last_watched_index = call.calls.last_watched_index(&wallet.id).await?;
@@ -238,18 +235,18 @@ async fn one(call: Call) -> Result<Wallet, Problem> {
 async fn allowlist(call: Call) -> Result<RecipientPage, Problem> {
     let policy = call.calls.active_policy()?;
     let hash = policy.hash().as_bytes();
-    let place = call.cursor(|bytes| {
+    // A cursor is the hash of the policy, and the index of the next entry.
+    let cursor = call.cursor(|bytes| {
         let (hash, index) = bytes.split_first_chunk::<32>()?;
         Some((*hash, u32::from_be_bytes(index.try_into().ok()?)))
     })?;
-    let (of_policy, first) = place.unwrap_or((*hash, 0));
+    let (of_policy, first) = cursor.unwrap_or((*hash, 0));
     if of_policy != *hash {
-        let failure =
-            Failure::new(FailureCode::Conflict, "the policy has changed since the previous page");
-        return Err(
-            Problem::from(failure.hint("start again from the first page")).field(CURSOR.name)
-        );
+        let message = "the policy has changed since the previous page";
+        let problem = refuse(FailureCode::Conflict, message, "start again from the first page");
+        return Err(problem.field(CURSOR.name));
     }
+
     let mut entries =
         (0_u32..).zip(policy.document().addresses()).filter(|(index, _)| *index >= first);
     let items = entries.by_ref().take(call.page_length()?).map(|(_, entry)| entry.into()).collect();
