@@ -23,9 +23,8 @@
 //! | completing a command line from a profile | `profile/apply.rs` |
 //! | founding: request files; signing a request | `enrollment/`; `verbs/cert/sign.rs` |
 //! | founding: checks before a party accepts | `verbs/setup/accept.rs` |
-//! | everyday policy changes | `verbs/policy/change/` |
+//! | everyday policy changes; rules from an ABI | `verbs/policy/change/`; the edits are in `quorate-policy-editors` |
 //! | showing a change before it is signed | `verbs/policy/review.rs` |
-//! | drafting rules from an ABI | `verbs/policy/change/import_abi/` |
 //! | reading block list files; payout files; price files | `verbs/policy/blocklist/`; `payouts.rs`; `prices.rs` |
 //! | verifying signing receipts, with the shared `tests/vectors/receipts` | `receipt/` |
 //! | rebuilding a key for other wallets | `verbs/backup/recover/` |

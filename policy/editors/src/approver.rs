@@ -1,6 +1,6 @@
-//! `quorate approver add` and `remove`.
+//! Adds and removes people, backends and credentials.
 
-use std::{collections::BTreeSet, path::Path};
+use std::collections::BTreeSet;
 
 use quorate_policy::{
     document::{Document, Voter},
@@ -9,207 +9,217 @@ use quorate_policy::{
     statement::MACHINE_CREDENTIAL,
 };
 
-use super::{
-    Draft,
-    editor::{Editor, NewTable, string, strings},
-    listed,
-    public_key::{self, PublicKeyFile},
-    quorums,
-};
 use crate::{
-    args::change::{ApproverAddArgs, ApproverCommand, ApproverRemoveArgs},
-    context::Context,
-    fail::{Exit, Fail},
-    output::{Reply, printable},
-    verbs::{person, policy::listing},
+    Draft, EditError, HolderKey,
+    editor::Editor,
+    error::printable,
+    listed, quorums,
+    render::{NewTable, strings},
 };
 
-pub(in crate::verbs) async fn run(
-    context: &Context,
-    command: &ApproverCommand,
-) -> Result<Reply, Fail> {
-    match command {
-        ApproverCommand::Keygen(args) => person::keygen(args),
-        ApproverCommand::Code(args) => person::code(args),
-        ApproverCommand::List => listing::approvers(context).await,
-        ApproverCommand::Add(args) => add(context, args).await,
-        ApproverCommand::Remove(args) => remove(context, args).await,
+/// A new person, another credential of a person, or a new backend.
+#[derive(Clone, Debug)]
+pub struct NewKey {
+    /// The key and its holder.
+    pub key: HolderKey,
+    /// The existing groups that a new person joins. Without any group, the key becomes another
+    /// credential of an existing person.
+    pub groups: Vec<GroupId>,
+    /// The groups to create for a new person. They are separate so that a typing error creates none.
+    pub new_groups: Vec<GroupId>,
+    /// The name of the credential; by default the one in the key's file.
+    pub credential: Option<CredentialId>,
+    /// Whether the author means to add a backend. The key's file must agree.
+    pub is_machine: bool,
+}
+
+impl NewKey {
+    /// Returns the name that the credential gets.
+    #[must_use]
+    pub fn credential_name(&self) -> &str {
+        self.credential.as_ref().map_or_else(|| self.key.credential(), CredentialId::as_str)
+    }
+
+    /// Returns the draft with the key.
+    ///
+    /// # Errors
+    /// The groups or the holder do not fit the policy, or the policy already has the key.
+    pub fn apply(&self, draft: &Draft) -> Result<Draft, EditError> {
+        self.check_groups(&draft.document)?;
+        let groups = BTreeSet::from_iter(self.groups.iter().chain(&self.new_groups));
+        self.check_holder(&draft.document, &groups)?;
+
+        let name = self.key.holder.as_str();
+        if self.is_machine {
+            draft.append("machine", &[self.key.table(name)])
+        } else if groups.is_empty() {
+            add_credential(draft, &self.key, self.credential_name())
+        } else {
+            let person = NewTable::of("id", name)
+                .with("groups", strings(groups))
+                .with_child("credential", self.key.table(self.credential_name()));
+            draft.append("person", &[person])
+        }
+    }
+
+    fn check_groups(&self, document: &Document) -> Result<(), EditError> {
+        let known = quorums::groups(document);
+        if let Some(unknown) = self.groups.iter().find(|group| !known.contains(group)) {
+            let message = format!("the policy has no group {unknown}");
+            return Err(EditError::invalid(message).hint(format_args!(
+                "the policy's groups are: {}; to create one, pass --new-group {unknown}",
+                listed(&known)
+            )));
+        }
+        if let Some(existing) = self.new_groups.iter().find(|group| known.contains(group)) {
+            return Err(EditError::conflict(format_args!("group {existing} exists already"))
+                .hint(format_args!("to join it, pass --group {existing}")));
+        }
+        Ok(())
+    }
+
+    /// Checks that the edit means one thing: a newcomer's key must never become a credential of a
+    /// namesake.
+    fn check_holder(
+        &self,
+        document: &Document,
+        groups: &BTreeSet<&GroupId>,
+    ) -> Result<(), EditError> {
+        if self.key.is_machine() && !self.is_machine {
+            return Err(
+                EditError::usage("the file has a backend's key").hint("pass --machine to add it")
+            );
+        }
+        if !self.key.is_machine() && self.is_machine {
+            return Err(EditError::usage("the file has a person's key").hint("omit --machine"));
+        }
+
+        let name = &self.key.holder;
+        let is_new = self.is_machine || !groups.is_empty();
+        match document.voter(name.as_str()) {
+            None if is_new => Ok(()),
+            Some(Voter::Person(_)) if !is_new => Ok(()),
+            None => Err(no_approver(document, name).hint(format_args!(
+                "to add one, pass --group; the policy's groups are: {}",
+                listed(quorums::groups(document))
+            ))),
+            Some(_) => Err(EditError::conflict(format_args!("the name {name} is taken")).hint(
+                "choose another name, or name no group to add a credential to that approver",
+            )),
+        }
     }
 }
 
-async fn add(context: &Context, args: &ApproverAddArgs) -> Result<Reply, Fail> {
-    let name = args.name.as_str();
-    let file = read_key_of(name, &args.file)?;
-
-    let draft = Draft::open(context, &args.change).await?;
-    let groups = checked_groups(&draft.document, args)?;
-    check_holder(&draft.document, args, &file, &groups)?;
-    let named = args.credential_name.as_ref().map(CredentialId::as_str);
-    let credential = named.or(file.credential.as_deref()).unwrap_or(MACHINE_CREDENTIAL);
-
-    let edited = draft.edit(|editor| {
-        let root = editor.root();
-        if file.is_machine {
-            editor.add_tables(root, "machine", &[with_key(name, &file)])
-        } else if groups.is_empty() {
-            let person = root.key("person").find(name);
-            editor.add_tables(person, "person.credential", &[with_key(credential, &file)])
-        } else {
-            let person = NewTable::default()
-                .with("id", string(name))
-                .with("groups", strings(&groups))
-                .with_child("credential", with_key(credential, &file));
-            editor.add_tables(root, "person", &[person])
-        }
-    })?;
-
-    let code = edited.document.enrolled(name, credential).map(|(_, key)| key.check_code());
-    let reply = draft.finish(context, &args.change, edited, Vec::new()).await?;
-    Ok(reply.field("check_code", code.into()))
-}
-
-/// Returns the draft with the key in this file as a further credential of one of its people.
-pub(super) fn enrol(draft: &Draft, name: &PrincipalId, path: &Path) -> Result<Draft, Fail> {
-    let file = read_key_of(name.as_str(), path)?;
-    if file.is_machine {
-        return Err(Fail::invalid(format_args!("{} has a backend's key", path.display()))
+/// Returns the draft with the key as another credential of its holder, under the name in its file.
+///
+/// # Errors
+/// The holder is no person of the policy, or has a credential with that name.
+pub fn enrol(draft: &Draft, key: &HolderKey) -> Result<Draft, EditError> {
+    let name = &key.holder;
+    if key.is_machine() {
+        return Err(EditError::invalid(format_args!("{} has a backend's key", key.origin))
             .hint("pass the .pub file from `quorate approver keygen NAME` or ssh-keygen"));
     }
     if !matches!(draft.document.voter(name.as_str()), Some(Voter::Person(_))) {
-        return Err(Fail::invalid(format_args!("the policy has no approver {name}"))
-            .hint(format_args!("its approvers are: {}", listed(draft.document.people().keys()))));
+        return Err(no_approver(&draft.document, name));
     }
 
-    let credential = file.credential.as_deref().unwrap_or(MACHINE_CREDENTIAL);
+    let credential = key.credential();
     if draft.document.enrolled(name.as_str(), credential).is_some() {
         let message = format!("{name} already has a credential named {}", printable(credential));
-        return Err(Fail::new(Exit::Conflict, message).hint(format_args!(
+        return Err(EditError::conflict(message).hint(format_args!(
             "generate a key with another name: `quorate approver keygen {name} --credential NAME`"
         )));
     }
+    add_credential(draft, key, credential)
+}
+
+fn add_credential(draft: &Draft, key: &HolderKey, credential: &str) -> Result<Draft, EditError> {
     draft.edit(|editor| {
-        let person = editor.root().key("person").find(name.as_str());
-        editor.add_tables(person, "person.credential", &[with_key(credential, &file)])
+        let person = editor.entry("person", &key.holder);
+        editor.add_tables(person, "person.credential", &[key.table(credential)])
     })
 }
 
-/// Reads a public key, and refuses a file that names another holder.
-fn read_key_of(name: &str, path: &Path) -> Result<PublicKeyFile, Fail> {
-    let file = public_key::read(path)?;
-    if let Some(holder) = file.holder.as_deref().filter(|holder| *holder != name) {
-        let message =
-            format!("{} is the key of {}, not of {name}", path.display(), printable(holder));
-        return Err(Fail::invalid(message).hint("check the name and the file"));
-    }
-    Ok(file)
+fn no_approver(document: &Document, name: &PrincipalId) -> EditError {
+    EditError::invalid(format_args!("the policy has no approver {name}"))
+        .hint(format_args!("its approvers are: {}", listed(document.people().keys())))
 }
 
-/// Returns the table of a machine or a credential.
-fn with_key(id: &str, file: &PublicKeyFile) -> NewTable {
-    let id = format!("id = {}", string(id));
-    NewTable::from_pairs([id].into_iter().chain(file.pairs.iter().cloned()).collect())
+/// A credential that is suspended, and so cannot help to meet a quorum.
+#[derive(Clone, Debug)]
+pub struct Suspension {
+    /// The person or machine.
+    pub holder: String,
+    /// The name of the credential.
+    pub credential: String,
 }
 
-/// Returns the groups that a new approver joins. Only `--new-group` creates one, so that a typing
-/// error does not.
-fn checked_groups<'a>(
-    document: &Document,
-    args: &'a ApproverAddArgs,
-) -> Result<BTreeSet<&'a GroupId>, Fail> {
-    let known = quorums::groups(document);
-    if let Some(unknown) = args.groups.iter().find(|group| !known.contains(group)) {
-        let hint = format!(
-            "the policy's groups are: {}; to create one, pass --new-group {unknown}",
-            listed(&known)
-        );
-        return Err(Fail::invalid(format_args!("the policy has no group {unknown}")).hint(hint));
-    }
-    if let Some(existing) = args.new_groups.iter().find(|group| known.contains(group)) {
-        return Err(Fail::new(Exit::Conflict, format_args!("group {existing} exists already"))
-            .hint(format_args!("to join it, pass --group {existing}")));
-    }
-    Ok(args.groups.iter().chain(&args.new_groups).collect())
+/// The removal of a person, a backend or one credential.
+#[derive(Clone, Debug)]
+pub struct Removal {
+    /// The person or backend.
+    pub holder: PrincipalId,
+    /// The only credential to remove; `None` removes the holder.
+    pub credential: Option<CredentialId>,
+    /// The suspensions in force, as far as they are known.
+    pub suspensions: Vec<Suspension>,
 }
 
-/// Checks that the arguments mean one thing: a newcomer's key must never become a credential of a
-/// namesake.
-fn check_holder(
-    document: &Document,
-    args: &ApproverAddArgs,
-    file: &PublicKeyFile,
-    groups: &BTreeSet<&GroupId>,
-) -> Result<(), Fail> {
-    if file.is_machine != args.machine {
-        let (holder, hint) = if file.is_machine {
-            ("a backend", "pass --machine to add it")
-        } else {
-            ("a person", "omit --machine")
-        };
-        return Err(Fail::new(Exit::Usage, format_args!("the file has {holder}'s key")).hint(hint));
-    }
-
-    let name = &args.name;
-    let known = format!("the policy's groups are: {}", listed(quorums::groups(document)));
-    let is_new = file.is_machine || !groups.is_empty();
-    match document.voter(name.as_str()) {
-        None if is_new => Ok(()),
-        Some(Voter::Person(_)) if !is_new => Ok(()),
-        None => Err(Fail::invalid(format_args!("the policy has no approver {name}"))
-            .hint(format_args!("to add one, pass --group; {known}"))),
-        Some(_) => Err(Fail::new(Exit::Conflict, format_args!("the name {name} is taken"))
-            .hint("choose another name, or name no group to add a credential to that approver")),
-    }
-}
-
-async fn remove(context: &Context, args: &ApproverRemoveArgs) -> Result<Reply, Fail> {
-    let draft = Draft::open(context, &args.change).await?;
-    let (name, document) = (args.name.as_str(), &draft.document);
-    let voter = document.voter(name).ok_or_else(|| {
-        Fail::invalid(format_args!("the policy has no approver {name}"))
-            .hint(format_args!("its approvers are: {}", listed(document.people().keys())))
-    })?;
-    let credential = args.credential_name.as_ref().map(CredentialId::as_str);
-    if let Some(credential) = credential {
-        check_credential(voter, credential)?;
-    }
-
-    let suspended = match &draft.client {
-        Some(client) => client.cluster_info().await?.suspended,
-        None => Vec::new(),
-    };
-    let suspended = suspended.iter().map(|it| (it.person.as_str(), it.credential.as_str()));
-    quorums::check_removal(document, (name, credential), &suspended.collect())?;
-
-    let edited = draft.edit(|editor| {
-        let root = editor.root();
-        match credential {
-            Some(id) => editor.remove(root.key("person").find(name).key("credential"), id),
-            None => {
-                remove_initiator(editor, document, args)?;
-                editor.remove(root.key(if voter.is_person() { "person" } else { "machine" }), name)
-            }
+impl Removal {
+    /// Returns the draft without the holder or the credential.
+    ///
+    /// # Errors
+    /// It is unknown, or a quorum or a rule depends on it.
+    pub fn apply(&self, draft: &Draft) -> Result<Draft, EditError> {
+        let document = &draft.document;
+        let name = &self.holder;
+        let voter = document.voter(name.as_str()).ok_or_else(|| no_approver(document, name))?;
+        let credential = self.credential.as_ref().map(CredentialId::as_str);
+        if let Some(credential) = credential {
+            check_credential(voter, credential)?;
         }
-    })?;
 
-    let note = format!(
-        "the key stays valid until this change takes effect; to disable it now, run `quorate suspend {name} {}`",
-        credential.unwrap_or("CREDENTIAL")
-    );
-    draft.finish(context, &args.change, edited, vec![note]).await
+        let is_usable = |holder: &str, held: &str| {
+            !self.suspensions.iter().any(|stop| stop.holder == holder && stop.credential == held)
+        };
+        let is_removed = |holder: &str, held: &str| {
+            holder == name.as_str() && credential.is_none_or(|removed| removed == held)
+        };
+        let remains =
+            |holder: &str, held: &str| is_usable(holder, held) && !is_removed(holder, held);
+        quorums::check_removal(document, &is_usable, &remains)?;
+
+        let mut edited = draft.edit(|editor| match credential {
+            Some(id) => editor.remove(editor.entry("person", name).key("credential"), id),
+            None => {
+                remove_initiator(editor, document, name)?;
+                let array = if voter.is_person() { "person" } else { "machine" };
+                editor.remove(editor.root().key(array), name.as_str())
+            }
+        })?;
+        edited.notes.push(format!(
+            "the key stays valid until this change takes effect; to disable it now, run `quorate suspend {name} {}`",
+            credential.unwrap_or("CREDENTIAL")
+        ));
+        Ok(edited)
+    }
 }
 
-fn check_credential(voter: Voter<'_>, credential: &str) -> Result<(), Fail> {
+/// Checks that the holder has this credential and another one.
+fn check_credential(voter: Voter<'_>, credential: &str) -> Result<(), EditError> {
     let name = voter.id();
     let held = match voter {
         Voter::Person(person) => person.credentials.keys().map(CredentialId::as_str).collect(),
         Voter::Machine(_) => vec![MACHINE_CREDENTIAL],
     };
     if !held.contains(&credential) {
-        return Err(Fail::invalid(format_args!("{name} has no credential {credential}"))
+        return Err(EditError::invalid(format_args!("{name} has no credential {credential}"))
             .hint(format_args!("the credentials are: {}", listed(held))));
     }
     if held.len() == 1 {
-        return Err(Fail::invalid(format_args!("{credential} is the only credential of {name}"))
+        let message = format!("{credential} is the only credential of {name}");
+        return Err(EditError::invalid(message)
             .hint("add another one first, or omit --credential-name to remove the holder"));
     }
     Ok(())
@@ -219,24 +229,23 @@ fn check_credential(voter: Voter<'_>, credential: &str) -> Result<(), Fail> {
 fn remove_initiator(
     editor: &mut Editor<'_>,
     document: &Document,
-    args: &ApproverRemoveArgs,
-) -> Result<(), Fail> {
-    let name = &args.name;
-    // The holder leaves a group of initiators together with their entry.
-    for keys in rule_keys(document).filter(|keys| keys.initiator_group.is_none()) {
-        let RuleKeys { part, id, .. } = keys;
-        let Some(initiators) = keys.initiators.filter(|it| it.contains(name)) else {
+    name: &PrincipalId,
+) -> Result<(), EditError> {
+    for RuleKeys { part, id, initiators, initiator_group, .. } in rule_keys(document) {
+        let Some(initiators) = initiators else { continue };
+        // The holder leaves a group of initiators together with their entry.
+        if initiator_group.is_some() || !initiators.contains(name) {
             continue;
-        };
+        }
+
         // Without the key, it would match every initiator.
         if initiators.len() == 1 {
             let message = format!("{name} is the only initiator of {part} {id}");
-            return Err(Fail::new(Exit::Conflict, message).hint(format_args!(
+            return Err(EditError::conflict(message).hint(format_args!(
                 "change or remove that {part} first, with `quorate policy edit`"
             )));
         }
-        let table = editor.root().key(part).find(id.as_str());
-        editor.remove(table.key("match").key("initiator"), name.as_str())?;
+        editor.remove(editor.entry(part, id).key("match").key("initiator"), name.as_str())?;
     }
     Ok(())
 }

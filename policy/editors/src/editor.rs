@@ -7,122 +7,56 @@ use std::ops::Range;
 
 use toml_edit::{Array, Item, Table, Value};
 
-use crate::fail::Fail;
-
-/// Returns a TOML string literal.
-pub(super) fn string(text: impl std::fmt::Display) -> String {
-    Value::from(text.to_string()).to_string()
-}
-
-/// Returns a TOML array of strings.
-pub(super) fn strings<T: std::fmt::Display>(texts: impl IntoIterator<Item = T>) -> String {
-    array(texts.into_iter().map(string))
-}
-
-/// Returns a TOML array of values that are already TOML text.
-pub(super) fn array(values: impl IntoIterator<Item = String>) -> String {
-    format!("[{}]", Vec::from_iter(values).join(", "))
-}
-
-/// A table to insert. Its values are TOML text.
-#[derive(Debug, Default)]
-pub(super) struct NewTable {
-    pairs: Vec<String>,
-    child: Option<(&'static str, Box<Self>)>,
-}
-
-impl NewTable {
-    /// Creates a table from `key = value` lines.
-    pub(super) const fn from_pairs(pairs: Vec<String>) -> Self {
-        Self { pairs, child: None }
-    }
-
-    pub(super) fn with(mut self, key: &str, value: impl std::fmt::Display) -> Self {
-        self.pairs.push(format!("{key} = {value}"));
-        self
-    }
-
-    pub(super) fn with_optional(self, key: &str, value: Option<String>) -> Self {
-        match value {
-            Some(value) => self.with(key, value),
-            None => self,
-        }
-    }
-
-    /// Adds a nested array of tables with one entry.
-    pub(super) fn with_child(self, key: &'static str, child: Self) -> Self {
-        Self { child: Some((key, Box::new(child))), ..self }
-    }
-
-    /// Renders it as an inline table.
-    pub(super) fn inline(&self) -> String {
-        let child = self.child.iter().map(|(key, child)| format!("{key} = [{}]", child.inline()));
-        format!("{{ {} }}", Vec::from_iter(self.pairs.iter().cloned().chain(child)).join(", "))
-    }
-
-    /// Renders it as the lines of a `[[path]]` section.
-    fn section(&self, path: &str) -> Vec<String> {
-        let mut lines = vec![format!("[[{path}]]")];
-        lines.extend_from_slice(&self.pairs);
-        if let Some((key, child)) = &self.child {
-            lines.extend(child.section(&format!("{path}.{key}")));
-        }
-        lines
-    }
-}
+use crate::{
+    EditError, ErrorKind,
+    render::{NewTable, array},
+};
 
 /// A position in the parsed document, which may be absent. It hides whether a table is written as a
 /// section, inline or with dotted keys.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cursor<'t>(Option<&'t Item>);
+pub(crate) struct Cursor<'t>(Option<&'t Item>);
 
-impl Cursor<'_> {
-    pub(super) fn key(self, key: &str) -> Self {
+impl<'t> Cursor<'t> {
+    pub(crate) const fn new(item: &'t Item) -> Self {
+        Self(Some(item))
+    }
+
+    pub(crate) const fn item(self) -> Option<&'t Item> {
+        self.0
+    }
+
+    pub(crate) fn text(self) -> Option<&'t str> {
+        self.0?.as_str()
+    }
+
+    pub(crate) fn key(self, key: &str) -> Self {
         Self(self.0.and_then(|item| item.get(key)))
     }
 
-    pub(super) fn at(self, index: usize) -> Self {
+    pub(crate) fn at(self, index: usize) -> Self {
         Self(self.0.and_then(|item| item.get(index)))
     }
 
-    pub(super) const fn exists(self) -> bool {
+    pub(crate) const fn exists(self) -> bool {
         self.0.is_some()
     }
 
     /// Returns the entries of an array.
-    pub(super) fn entries(self) -> impl Iterator<Item = Self> {
+    pub(crate) fn entries(self) -> impl Iterator<Item = Self> {
         (0..usize::MAX).map(move |index| self.at(index)).take_while(|entry| entry.exists())
     }
 
     /// Returns the index of the entry that is this string, or a table with this `id`.
-    pub(super) fn position(self, id: &str) -> Option<usize> {
+    fn position(self, id: &str) -> Option<usize> {
         self.entries().position(|entry| entry.text().or_else(|| entry.key("id").text()) == Some(id))
-    }
-
-    /// Returns the entry at [`Self::position`].
-    pub(super) fn find(self, id: &str) -> Self {
-        self.position(id).map_or(Self(None), |index| self.at(index))
-    }
-}
-
-impl<'t> Cursor<'t> {
-    pub(super) const fn new(item: &'t Item) -> Self {
-        Self(Some(item))
-    }
-
-    pub(super) const fn item(self) -> Option<&'t Item> {
-        self.0
-    }
-
-    pub(super) fn text(self) -> Option<&'t str> {
-        self.0?.as_str()
     }
 }
 
 /// Collects edits of one text. Positions always refer to the original text, and insertions at the
 /// same position keep their order.
 #[derive(Debug)]
-pub(super) struct Editor<'t> {
+pub(crate) struct Editor<'t> {
     text: &'t str,
     root: Cursor<'t>,
     newline: &'static str,
@@ -132,24 +66,27 @@ pub(super) struct Editor<'t> {
 }
 
 /// A change to a policy's text.
-pub(super) type Edit<'a> = Box<dyn FnOnce(&mut Editor<'_>) -> Result<(), Fail> + 'a>;
+pub(crate) type Edit<'a> = Box<dyn FnOnce(&mut Editor<'_>) -> Result<(), EditError> + 'a>;
 
 /// Returns `text` with the edits that `edit` makes.
-pub(super) fn apply(text: &str, edit: Edit<'_>) -> Result<String, Fail> {
+pub(crate) fn apply(text: &str, edit: Edit<'_>) -> Result<String, EditError> {
     let document = toml_edit::Document::parse(text).map_err(|_| unsupported())?;
     let is_crlf = text.split_once('\n').is_some_and(|(first, _)| first.ends_with('\r'));
     let newline = if is_crlf { "\r\n" } else { "\n" };
     let root = Cursor::new(document.as_item());
     let mut editor = Editor { text, root, newline, splices: Vec::new(), appended: Vec::new() };
     edit(&mut editor)?;
+
     editor.splices.sort_by_key(|(range, _)| range.start);
-    let (mut edited, mut copied) = (String::with_capacity(text.len()), 0);
+    let mut edited = String::with_capacity(text.len());
+    let mut copied = 0;
     for (range, new) in &editor.splices {
         edited.push_str(text.get(copied..range.start).ok_or_else(unsupported)?);
         edited.push_str(new);
         copied = range.end;
     }
     edited.push_str(text.get(copied..).ok_or_else(unsupported)?);
+
     if !editor.appended.is_empty() && !edited.ends_with('\n') {
         edited.push_str(newline);
     }
@@ -157,23 +94,43 @@ pub(super) fn apply(text: &str, edit: Edit<'_>) -> Result<String, Fail> {
     Ok(edited)
 }
 
-fn unsupported() -> Fail {
-    Fail::failed("the layout of the policy cannot be edited automatically")
+fn unsupported() -> EditError {
+    EditError::new(ErrorKind::Layout, "the layout of the policy cannot be edited automatically")
         .hint("make the change with `quorate policy edit`")
 }
 
 impl<'t> Editor<'t> {
-    pub(super) const fn root(&self) -> Cursor<'t> {
+    pub(crate) const fn root(&self) -> Cursor<'t> {
         self.root
     }
 
+    /// Returns the table with this `id` in a top-level array.
+    pub(crate) fn entry(&self, array: &str, id: &impl AsRef<str>) -> Cursor<'t> {
+        let array = self.root.key(array);
+        array.position(id.as_ref()).map_or(Cursor(None), |index| array.at(index))
+    }
+
+    /// Sets a key of a top-level table, and creates the table if it is missing.
+    pub(crate) fn set_in(&mut self, table: &str, key: &str, value: &str) -> Result<(), EditError> {
+        if self.root.key(table).exists() {
+            self.set(self.root.key(table), key, value)
+        } else {
+            self.set(self.root, table, &NewTable::default().with(key, value).to_string())
+        }
+    }
+
     /// Replaces the value of a key, or adds the key after the table's last value.
-    pub(super) fn set(&mut self, table: Cursor<'_>, key: &str, value: &str) -> Result<(), Fail> {
+    pub(crate) fn set(
+        &mut self,
+        table: Cursor<'_>,
+        key: &str,
+        value: &str,
+    ) -> Result<(), EditError> {
         self.try_set(table, key, value).ok_or_else(unsupported)
     }
 
     /// Appends a value to an array. A single string becomes an array.
-    pub(super) fn add_value(&mut self, list: Cursor<'_>, value: String) -> Result<(), Fail> {
+    pub(crate) fn add_value(&mut self, list: Cursor<'_>, value: String) -> Result<(), EditError> {
         match list.0.and_then(Item::as_value).ok_or_else(unsupported)? {
             Value::Array(array) => self.extend_array(array, &[value]).ok_or_else(unsupported),
             single => {
@@ -187,26 +144,26 @@ impl<'t> Editor<'t> {
 
     /// Appends tables to the array at the dotted `path`, whose last key belongs to `parent`, in the
     /// style of the existing entries. Call it at most once for each array.
-    pub(super) fn add_tables(
+    pub(crate) fn add_tables(
         &mut self,
         parent: Cursor<'_>,
         path: &str,
         tables: &[NewTable],
-    ) -> Result<(), Fail> {
+    ) -> Result<(), EditError> {
         self.try_add_tables(parent, path, tables).ok_or_else(unsupported)
     }
 
     /// Removes the entry that [`Cursor::position`] finds. Comments above it stay.
-    pub(super) fn remove(&mut self, list: Cursor<'_>, id: &str) -> Result<(), Fail> {
+    pub(crate) fn remove(&mut self, list: Cursor<'_>, id: &str) -> Result<(), EditError> {
         let removed = list.position(id).and_then(|index| match list.0? {
             Item::ArrayOfTables(tables) => self.remove_sections(tables.get(index)?),
-            other => self.remove_from_array(other.as_array()?, index),
+            other => self.remove_entry(other.as_array()?.get(index)?.span()?),
         });
         removed.ok_or_else(unsupported)
     }
 
     /// Removes a key from a table that has others. A comment on its line stays.
-    pub(super) fn remove_key(&mut self, table: Cursor<'_>, key: &str) -> Result<(), Fail> {
+    pub(crate) fn remove_key(&mut self, table: Cursor<'_>, key: &str) -> Result<(), EditError> {
         self.try_remove_key(table, key).ok_or_else(unsupported)
     }
 
@@ -228,9 +185,12 @@ impl<'t> Editor<'t> {
             self.splices.push((old.as_value()?.span()?, value.to_owned()));
             return Some(());
         }
-        let (item, pair) = (table.0?, format!("{key} = {value}"));
+
+        let item = table.0?;
+        let pair = format!("{key} = {value}");
         let values = item.as_table_like()?.get_values();
-        let last = values.iter().filter_map(|(_, value)| value.span()).max_by_key(|it| it.end)?;
+        let last =
+            values.iter().filter_map(|(_, value)| value.span()).max_by_key(|span| span.end)?;
         match item {
             Item::Table(table) if !table.is_dotted() => {
                 self.insert_lines(last.end, self.indent(last.start)?, &[pair])
@@ -250,18 +210,26 @@ impl<'t> Editor<'t> {
         tables: &[NewTable],
     ) -> Option<()> {
         let nested_key = path.rsplit_once('.').map(|(_, key)| key);
-        let inline = || tables.iter().map(NewTable::inline);
-        // A blank line separates top-level sections.
-        let gap = || nested_key.is_none().then(String::new).into_iter();
-        let lines = Vec::from_iter(tables.iter().flat_map(|it| gap().chain(it.section(path))));
+        let mut lines = Vec::new();
+        for table in tables {
+            // A blank line separates top-level sections.
+            if nested_key.is_none() {
+                lines.push(String::new());
+            }
+            lines.extend(table.section(path));
+        }
+
         match (parent.key(nested_key.unwrap_or(path)).0, nested_key) {
             (Some(Item::ArrayOfTables(existing)), _) => {
                 let last = existing.iter().last()?;
                 let end = sections(last).iter().map(|section| section.end).max()?;
                 self.insert_lines(end, self.indent(last.span()?.start)?, &lines)
             }
-            (Some(other), _) => self.extend_array(other.as_array()?, &Vec::from_iter(inline())),
-            (None, Some(key)) => self.try_set(parent, key, &array(inline())),
+            (Some(other), _) => {
+                let values = Vec::from_iter(tables.iter().map(NewTable::to_string));
+                self.extend_array(other.as_array()?, &values)
+            }
+            (None, Some(key)) => self.try_set(parent, key, &array(tables)),
             (None, None) => {
                 self.appended.extend(lines);
                 Some(())
@@ -275,6 +243,7 @@ impl<'t> Editor<'t> {
             self.insert(whole.start.checked_add(1)?, values.join(", "));
             return Some(());
         };
+
         let last = last.span()?;
         let comma = self.after_comma(last.end);
         let end = comma.unwrap_or(last.end);
@@ -282,15 +251,12 @@ impl<'t> Editor<'t> {
             self.insert(last.end, format!(", {}", values.join(", ")));
             return Some(());
         }
+
         if comma.is_none() {
             self.insert(last.end, ",".to_owned());
         }
         let lines = Vec::from_iter(values.iter().map(|value| format!("{value},")));
         self.insert_lines(end, self.indent(last.start)?, &lines)
-    }
-
-    fn remove_from_array(&mut self, array: &Array, index: usize) -> Option<()> {
-        self.remove_entry(array.get(index)?.span()?)
     }
 
     /// Removes an array's value or a table's pair with its comma, or its line if it stands alone.
@@ -300,6 +266,7 @@ impl<'t> Editor<'t> {
         let before = self.text.get(self.line_start(entry.start)?..entry.start)?;
         let after = self.text.get(end..self.line_end(end)?)?;
         let rest = after.trim_start();
+
         let range = if before.trim().is_empty() && (rest.is_empty() || rest.starts_with('#')) {
             self.whole_lines(&(entry.start..end))?
         } else if comma.is_some() {
@@ -316,8 +283,10 @@ impl<'t> Editor<'t> {
         for section in sections(table) {
             let Range { start, end } = self.whole_lines(&section)?;
             // Take the blank line above it too.
-            let above = self.text.get(..start)?.strip_suffix(self.newline);
-            let start = above.filter(|above| above.ends_with('\n')).map_or(start, str::len);
+            let start = match self.text.get(..start)?.strip_suffix(self.newline) {
+                Some(above) if above.ends_with('\n') => above.len(),
+                _ => start,
+            };
             self.splices.push((start..end, String::new()));
         }
         Some(())
@@ -369,7 +338,8 @@ impl<'t> Editor<'t> {
 /// Other tables may stand between them.
 fn sections(table: &Table) -> Vec<Range<usize>> {
     let mut all = Vec::new();
-    if let Some(header) = table.span().filter(|_| !table.is_dotted() && !table.is_implicit()) {
+    let has_header = !table.is_dotted() && !table.is_implicit();
+    if has_header && let Some(header) = table.span() {
         let values = table.get_values();
         let end = values.iter().filter_map(|(_, value)| Some(value.span()?.end)).max();
         all.push(header.start..end.unwrap_or(header.end));

@@ -1,4 +1,4 @@
-//! `quorate policy upgrade`: drafts the version that moves a policy to the current schema.
+//! Moves a policy to the current schema.
 //!
 //! Each step rewrites what one change of meaning needs, and returns a note for each edit.
 
@@ -14,21 +14,16 @@ use quorate_policy::{
     rule_keys::rule_keys,
     time::Period,
 };
-use serde_json::json;
 
-use super::{
-    Draft,
-    acknowledgements::accept_majority,
-    approver,
-    editor::{self, Editor, string},
-    listed,
-};
 use crate::{
-    args::change::{Acknowledgements, PolicyUpgradeArgs},
-    context::Context,
-    fail::{Exit, Fail},
-    output::{Reply, shell_word},
+    Draft, EditError,
+    acknowledgements::Acknowledgements,
+    editor::{self, Editor},
+    listed,
+    render::string,
 };
+
+const KEY_HINT: &str = "have each of those people run `quorate approver keygen NAME`, then run `quorate policy upgrade --enrol NAME=NAME.key.pub`, with one --enrol for each";
 
 /// The change addresses that a wallet's bound leaves above the highest one in use.
 const SPARE_CHANGE_ADDRESSES: u32 = 10_000;
@@ -58,76 +53,63 @@ const MEANINGS: [(u8, &str); 6] = [
     ),
 ];
 
-pub(in crate::verbs) async fn run(
-    context: &Context,
-    args: &PolicyUpgradeArgs,
-) -> Result<Reply, Fail> {
-    let draft = Draft::open(context, &args.change).await?;
-    let schema = draft.document.schema();
-    if schema == CURRENT_SCHEMA {
-        return nothing_to_do(args);
-    }
-
-    let mut notes = Vec::new();
-    let mut enrolled = draft.edit(|_| Ok(()))?;
-    for (person, file) in &args.enrol {
-        enrolled = approver::enrol(&enrolled, person, file)?;
-        notes.push(format!("{person} can also sign with the key in {}", shell_word(file)));
-    }
-
-    // The text is valid under neither schema until all of these edits are made.
-    let document = &enrolled.document;
-    let steps = |editor: &mut Editor<'_>| {
-        editor.set(editor.root(), "schema", &CURRENT_SCHEMA.to_string())?;
-        notes.extend(start_delays_at_approval(editor, document)?);
-        notes.extend(lengthen_expiries(editor, document)?);
-        notes.extend(bound_change(editor, document, args)?);
-        notes.extend(choose_acknowledgements(editor, document, args)?);
-        Ok(())
-    };
-    let text = editor::apply(&enrolled.text, Box::new(steps))?;
-    let upgraded = Draft::parse_with_key_hint(
-        text,
-        "have each of those people run `quorate approver keygen NAME`, then run `quorate policy upgrade --enrol NAME=NAME.key.pub`, with one --enrol for each",
-    )?;
-
-    let meanings = MEANINGS.iter().filter(|(since, _)| *since > schema);
-    notes.extend(meanings.map(|(_, meaning)| format!("under schema {CURRENT_SCHEMA}, {meaning}")));
-    let reply = draft.finish(context, &args.change, upgraded, notes).await?;
-    Ok(reply.field("schema", CURRENT_SCHEMA.into()))
+/// The choices that the current schema needs.
+#[derive(Clone, Debug)]
+pub struct Upgrade {
+    /// The highest change index in use, for each Bitcoin wallet without `max_change_index`.
+    pub highest_change_indices: Vec<(WalletId, u32)>,
+    /// The acknowledgements that every transfer needs.
+    pub acknowledgements: Acknowledgements,
 }
 
-fn nothing_to_do(args: &PolicyUpgradeArgs) -> Result<Reply, Fail> {
-    let message = format!("the policy already has schema {CURRENT_SCHEMA}");
-    if !args.enrol.is_empty() {
-        return Err(Fail::new(Exit::Conflict, format_args!("{message}, so no key was enrolled"))
-            .hint("enrol each key with `quorate approver add NAME FILE`"));
+impl Upgrade {
+    /// Returns a draft of an older schema in the current one.
+    ///
+    /// # Errors
+    /// A change index is missing, or too few governors have a key that is not a passkey.
+    pub fn apply(&self, draft: &Draft) -> Result<Draft, EditError> {
+        let document = &draft.document;
+        let mut notes = draft.notes.clone();
+
+        // The text is valid under neither schema until all of these edits are made.
+        let steps = |editor: &mut Editor<'_>| {
+            editor.set(editor.root(), "schema", &CURRENT_SCHEMA.to_string())?;
+            notes.extend(start_delays_at_approval(editor, document)?);
+            notes.extend(lengthen_expiries(editor, document)?);
+            notes.extend(bound_change(editor, document, &self.highest_change_indices)?);
+            notes.extend(choose_acknowledgements(editor, document, self.acknowledgements)?);
+            Ok(())
+        };
+        let text = editor::apply(&draft.text, Box::new(steps))?;
+        let upgraded =
+            Draft::parse(text).map_err(|error| EditError::invalid_result(&error, KEY_HINT))?;
+
+        for (since, meaning) in MEANINGS {
+            if since > document.schema() {
+                notes.push(format!("under schema {CURRENT_SCHEMA}, {meaning}"));
+            }
+        }
+        Ok(Draft { notes, ..upgraded })
     }
-    if args.acknowledgements == Acknowledgements::Majority {
-        return Err(Fail::new(Exit::Conflict, format_args!("{message}, so nothing was changed"))
-            .hint("run `quorate policy acknowledgements majority`"));
-    }
-    let json = json!({"changed": false, "notes": [], "schema": CURRENT_SCHEMA});
-    Ok(Reply::new(format!("{message}; there is nothing to upgrade"), json))
 }
 
 /// Removes the rules' `acknowledgements`, which one choice for all transfers replaces.
 fn choose_acknowledgements(
     editor: &mut Editor<'_>,
     document: &Document,
-    args: &PolicyUpgradeArgs,
-) -> Result<Vec<String>, Fail> {
+    choice: Acknowledgements,
+) -> Result<Vec<String>, EditError> {
     let mut notes = Vec::new();
     for rule in document.rules() {
-        let table = editor.root().key("rule").find(rule.id.as_str());
+        let table = editor.entry("rule", &rule.id);
         if table.key("acknowledgements").exists() {
             editor.remove_key(table, "acknowledgements")?;
             notes.push(format!("rule {} no longer chooses its own acknowledgements", rule.id));
         }
     }
 
-    match args.acknowledgements {
-        Acknowledgements::Majority => accept_majority(editor)?,
+    match choice {
+        Acknowledgements::Majority => choice.write(editor)?,
         Acknowledgements::Strict => notes.push(format!(
             "under schema {CURRENT_SCHEMA}, every transfer needs strict acknowledgements, so paying one twice takes a threshold of nodes"
         )),
@@ -148,10 +130,10 @@ fn delayed_from_submission(document: &Document) -> impl Iterator<Item = &Rule> {
 fn start_delays_at_approval(
     editor: &mut Editor<'_>,
     document: &Document,
-) -> Result<Vec<String>, Fail> {
+) -> Result<Vec<String>, EditError> {
     let mut notes = Vec::new();
     for rule in document.rules() {
-        let table = editor.root().key("rule").find(rule.id.as_str());
+        let table = editor.entry("rule", &rule.id);
         if table.key("delay_from").exists() {
             editor.remove_key(table, "delay_from")?;
             notes.push(format!("rule {} no longer has or needs delay_from", rule.id));
@@ -169,7 +151,10 @@ fn start_delays_at_approval(
 
 /// Adds the delay to each `expires` of which it would otherwise take more than half. `expires`
 /// still runs from the submission, and applies to a request whichever rule delays it.
-fn lengthen_expiries(editor: &mut Editor<'_>, document: &Document) -> Result<Vec<String>, Fail> {
+fn lengthen_expiries(
+    editor: &mut Editor<'_>,
+    document: &Document,
+) -> Result<Vec<String>, EditError> {
     let mut notes = Vec::new();
     for rule in document.rules() {
         let Some(expires) = rule.expires else {
@@ -184,7 +169,7 @@ fn lengthen_expiries(editor: &mut Editor<'_>, document: &Document) -> Result<Vec
         }
 
         let longer = Period::from_ms(expires.as_ms().saturating_add(delay.as_ms()));
-        editor.set(editor.root().key("rule").find(rule.id.as_str()), "expires", &string(longer))?;
+        editor.set(editor.entry("rule", &rule.id), "expires", &string(longer))?;
         notes.push(format!(
             "rule {} expires after {longer} instead of {expires}, so that approvers still have {expires} before the delay of {delay}",
             rule.id
@@ -205,20 +190,20 @@ fn share_a_wallet(first: &Rule, second: &Rule) -> bool {
 fn bound_change(
     editor: &mut Editor<'_>,
     document: &Document,
-    args: &PolicyUpgradeArgs,
-) -> Result<Vec<String>, Fail> {
+    stated: &[(WalletId, u32)],
+) -> Result<Vec<String>, EditError> {
     let unbounded = document.wallets().values().filter(|wallet| {
         implementation(wallet.chain.family()).info().owns_child_keys
             && max_change_index_of(document, &wallet.id).is_none()
     });
     let unbounded = Vec::from_iter(unbounded.map(|wallet| &wallet.id));
-    let in_use = highest_change_indices(&unbounded, args)?;
+    let in_use = highest_change_indices(&unbounded, stated)?;
 
     let mut notes = Vec::new();
     for (wallet, index) in in_use {
         let wanted = index.saturating_add(SPARE_CHANGE_ADDRESSES);
         let bound = wanted.clamp(DEFAULT_CHANGE_BOUND, *CHANGE_BOUNDS.end());
-        let table = editor.root().key("wallet").find(wallet.as_str());
+        let table = editor.entry("wallet", wallet);
         editor.set(table, "max_change_index", &bound.to_string())?;
         notes.push(format!(
             "wallet {wallet} may send change up to index {bound}, and watchers and recovery cover those addresses; raise its max_change_index before your wallet software gets there"
@@ -227,23 +212,23 @@ fn bound_change(
     Ok(notes)
 }
 
-/// Returns the values of `--highest-change-index`, which must name each of `unbounded` once.
+/// Returns the stated indices, which must name each of `unbounded` once.
 fn highest_change_indices<'a>(
     unbounded: &[&WalletId],
-    args: &'a PolicyUpgradeArgs,
-) -> Result<BTreeMap<&'a WalletId, u32>, Fail> {
+    stated: &'a [(WalletId, u32)],
+) -> Result<BTreeMap<&'a WalletId, u32>, EditError> {
     let mut indices = BTreeMap::new();
-    for (wallet, index) in &args.highest_change_indices {
+    for (wallet, index) in stated {
         if !unbounded.contains(&wallet) || indices.insert(wallet, *index).is_some() {
             let message = format!("unexpected --highest-change-index for wallet {wallet}");
-            return Err(Fail::new(Exit::Usage, message).hint(format_args!(
+            return Err(EditError::usage(message).hint(format_args!(
                 "pass it once for each Bitcoin wallet without max_change_index: {}",
                 listed(unbounded)
             )));
         }
     }
 
-    let missing = Vec::from_iter(unbounded.iter().filter(|it| !indices.contains_key(**it)));
+    let missing = Vec::from_iter(unbounded.iter().filter(|wallet| !indices.contains_key(**wallet)));
     if missing.is_empty() {
         return Ok(indices);
     }
@@ -252,7 +237,7 @@ fn highest_change_indices<'a>(
         "schema {CURRENT_SCHEMA} bounds Bitcoin change, and the highest change index in use is unknown for these wallets: {}",
         listed(missing)
     );
-    Err(Fail::new(Exit::Usage, message).hint(format_args!(
+    Err(EditError::usage(message).hint(format_args!(
         "run `quorate policy upgrade{}`; take N from the software that builds the wallet's transactions, or use 19 if only relayers and sweepers do",
         String::from_iter(flags)
     )))

@@ -1,299 +1,376 @@
-//! `quorate wallet add`.
+//! Adds a wallet with its rules and its address list.
+
+pub(crate) mod coin;
+mod max_fee;
 
 use std::collections::BTreeSet;
 
-use quorate_client::{PublicKey, keys};
 use quorate_policy::{
     chain::{Asset, Chain, Kind, implementation},
-    document::{Document, Scope, address_list::ListId, relayer::is_top_up_machine, units::Units},
+    child_range::ChildRange,
+    document::{
+        Document,
+        address_list::ListId,
+        change_bound::DEFAULT_CHANGE_BOUND,
+        relayer::is_top_up_machine,
+        units::{Units, written::WrittenAmount},
+    },
+    id::{PrincipalId, WalletId},
     rule_keys::rule_keys,
+    time::Period,
 };
-use quorate_proto::states::{KeyStatus, Stateful as _};
-use serde_json::Value;
 
-use super::{
-    Draft, change_bound, coin,
-    editor::{Editor, NewTable, array, string, strings},
-    grants, listed, max_fee, quorums, service,
-    spending::{self, Conditions, DAY, DEFAULT_APPROVALS, Payments},
-};
 use crate::{
-    args::change::WalletAddArgs,
-    context::Context,
-    fail::{Exit, Fail},
-    output::{Reply, printable},
-    sample,
+    ApprovalTerms, Draft, EditError, Spending,
+    conditions::{Conditions, DAY, DEFAULT_APPROVALS, requirement_table},
+    editor::Editor,
+    grants, listed, quorums,
+    render::{NewTable, array, string, strings},
+    spending::{self, Payments},
 };
 
-pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Result<Reply, Fail> {
-    let mut draft = Draft::open(context, &args.change).await?;
-    draft.require_current_schema()?;
-    // The commented example would only mislead next to a real wallet.
-    draft.text = draft.text.replacen(sample::TEMPLATE, "", 1);
-    let name = &args.name;
-    if draft.document.wallets().contains_key(name) {
-        return Err(Fail::new(Exit::Conflict, format_args!("wallet {name} exists already")).hint(
-            "choose another name, or change it with `quorate wallet limit set` or `quorate wallet asset add`",
+/// A new wallet.
+#[derive(Clone, Debug)]
+pub struct NewWallet {
+    /// The wallet's id.
+    pub name: WalletId,
+    /// The chain.
+    pub chain: Chain,
+    /// The child of the key to use, such as `m/0/5`.
+    pub path: Option<String>,
+    /// Who may request payments or signatures. Without any, the policy's only backend may.
+    pub initiators: Vec<PrincipalId>,
+    /// What the wallet signs.
+    pub purpose: Purpose,
+}
+
+/// What a new wallet signs.
+#[derive(Clone, Debug)]
+pub enum Purpose {
+    /// Payments of the chain's coin.
+    Payments(Box<PaymentTerms>),
+    /// Opaque messages, each of which needs approvals.
+    Messages {
+        /// The most messages in any 24 hours.
+        daily_count: u32,
+        /// The approvals of each.
+        approval: ApprovalTerms,
+    },
+}
+
+/// The terms of a new wallet's payments.
+#[derive(Clone, Debug)]
+pub struct PaymentTerms {
+    /// The limit and approvals.
+    pub spending: Spending,
+    /// The list of its recipients; `None` allows any address.
+    pub list: Option<RecipientList>,
+    /// The symbol of the coin, on an EVM chain that is not well known.
+    pub coin: Option<String>,
+    /// Its deposit addresses.
+    pub children: Option<Children>,
+    /// The highest index of a Bitcoin change address; by default [`DEFAULT_CHANGE_BOUND`].
+    pub max_change_index: Option<u32>,
+    /// The highest fee of one transaction. Well-known chains have a default.
+    pub max_fee: Option<WrittenAmount>,
+}
+
+/// The children of the key that are a wallet's deposit addresses.
+#[derive(Clone, Debug)]
+pub enum Children {
+    /// `PATH/0/*`, where Bitcoin wallets have their receiving addresses. It suits other chains too.
+    BelowPath,
+    /// A chosen range.
+    Range(ChildRange),
+}
+
+/// An address list, which is created if it is missing.
+#[derive(Clone, Debug, Default)]
+pub struct RecipientList {
+    /// The list's id; by default `WALLET-recipients`.
+    pub name: Option<String>,
+    /// The number of approvers who must sign a new address; by default 2.
+    pub approvals: Option<u32>,
+    /// The time until a new address can be paid; by default 24 hours.
+    pub delay: Option<Period>,
+}
+
+/// The parts of a paying wallet that do not depend on its key.
+struct PaymentPlan {
+    /// The draft, with a name for the coin.
+    named: Draft,
+    list: Option<ListId>,
+    rules: Vec<NewTable>,
+    max_fee: String,
+    max_change_index: Option<u32>,
+}
+
+impl NewWallet {
+    /// Checks the choices that do not depend on the key, so that a mistake is reported before the
+    /// key is looked up. [`Self::apply`] checks them too.
+    ///
+    /// # Errors
+    /// The name is taken, or a choice is missing or does not fit the chain.
+    pub fn check(&self, draft: &Draft) -> Result<(), EditError> {
+        self.check_name_and_chain(draft)?;
+        match &self.purpose {
+            Purpose::Payments(terms) => self.plan_payments(draft, terms).map(drop),
+            Purpose::Messages { daily_count, approval } => {
+                self.message_rule(&draft.document, *daily_count, approval).map(drop)
+            }
+        }
+    }
+
+    /// Returns the draft with the wallet. The caller must know that the nodes hold this key.
+    ///
+    /// # Errors
+    /// As for [`Self::check`]; or existing rules would bypass its limit, or a quorum cannot be met.
+    pub fn apply(&self, draft: &Draft, key_id: [u8; 32]) -> Result<Draft, EditError> {
+        self.check_name_and_chain(draft)?;
+        let wallet = NewTable::of("id", &self.name)
+            .with_string("key_id", hex::encode(key_id))
+            .with_optional("path", self.path.as_ref().map(string));
+
+        match &self.purpose {
+            Purpose::Payments(terms) => self.add_paying(draft, wallet, terms),
+            Purpose::Messages { daily_count, approval } => {
+                let rule = self.message_rule(&draft.document, *daily_count, approval)?;
+                self.add_opaque(draft, wallet, rule)
+            }
+        }
+    }
+
+    /// Returns the name of the wallet's address list, if it has one.
+    #[must_use]
+    pub fn list_name(&self) -> Option<String> {
+        let Purpose::Payments(terms) = &self.purpose else { return None };
+        let chosen = terms.list.as_ref()?.name.clone();
+        Some(chosen.unwrap_or_else(|| format!("{}-recipients", self.name)))
+    }
+
+    fn check_name_and_chain(&self, draft: &Draft) -> Result<(), EditError> {
+        draft.require_current_schema()?;
+        if draft.document.wallets().contains_key(&self.name) {
+            return Err(EditError::conflict(format_args!("wallet {} exists already", self.name)).hint(
+                "choose another name, or change it with `quorate wallet limit set` or `quorate wallet asset add`",
+            ));
+        }
+
+        let is_opaque = !implementation(self.chain.family()).decodes_effects();
+        match self.purpose {
+            Purpose::Messages { .. } if !is_opaque => {
+                Err(EditError::usage("--daily-count is only for opaque wallets")
+                    .hint("pass --daily-limit and --approve-above instead"))
+            }
+            Purpose::Payments(_) if is_opaque => {
+                Err(EditError::usage("no amount is known for an opaque wallet")
+                    .hint("replace --daily-limit and --approve-above with --daily-count N"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn plan_payments(&self, draft: &Draft, terms: &PaymentTerms) -> Result<PaymentPlan, EditError> {
+        // The amounts can be read only once the policy names the coin.
+        let named =
+            coin::name(draft, self.chain, &terms.spending.daily_limit, terms.coin.as_deref())?;
+        let document = &named.document;
+        let units = Units::of_chain(document, self.chain);
+
+        let list = self.list_name().as_deref().map(ListId::parse).transpose();
+        let list = list.map_err(|error| EditError::invalid(format_args!("--list: {error}")))?;
+        let recipients = match &list {
+            Some(list) => NewTable::of("list", list).to_string(),
+            None => string("any"),
+        };
+        let matches = NewTable::of("wallet", &self.name)
+            .with_string("kind", Kind::Transfer)
+            .with("to", recipients)
+            .with("initiator", self.initiators(document)?);
+        let payments = Payments {
+            prefix: self.name.to_string(),
+            asset: Asset::Native,
+            matches,
+            coin_rules: Vec::new(),
+            large_coin_rules: Vec::new(),
+        };
+
+        let rules = payments.rules(document, &units, &terms.spending)?;
+        let max_fee = max_fee::choose(&units, self.chain, terms.max_fee.as_ref())?;
+        let max_change_index = change_bound(self.chain, terms.max_change_index)?;
+        Ok(PaymentPlan { named, list, rules, max_fee, max_change_index })
+    }
+
+    fn add_paying(
+        &self,
+        draft: &Draft,
+        wallet: NewTable,
+        terms: &PaymentTerms,
+    ) -> Result<Draft, EditError> {
+        let plan = self.plan_payments(draft, terms)?;
+        let children = terms.children.as_ref().map(|children| match children {
+            Children::BelowPath => format!("{}/0/*", self.path.as_deref().unwrap_or("m")),
+            Children::Range(range) => range.to_string(),
+        });
+        let wallet = wallet
+            .with_optional("children", children.map(string))
+            .with_optional("max_change_index", plan.max_change_index)
+            .with_string("chain", self.chain)
+            .with("kinds", strings([Kind::Transfer]))
+            .with_string("max_fee", &plan.max_fee);
+
+        let mut edited = plan.named.edit(|editor| {
+            editor.add_tables(editor.root(), "wallet", &[wallet])?;
+            if let (Some(id), Some(list)) = (&plan.list, &terms.list) {
+                list.write(editor, &draft.document, id, self.chain, &terms.spending.approval)?;
+            }
+            editor.add_tables(editor.root(), "rule", &plan.rules)
+        })?;
+        terms.spending.check_edit(&draft.document, &edited.document, &self.name)?;
+
+        edited.notes.extend(self.payment_notes(&plan, &terms.spending));
+        Ok(edited)
+    }
+
+    fn payment_notes(&self, plan: &PaymentPlan, spending: &Spending) -> Vec<String> {
+        let name = &self.name;
+        let document = &plan.named.document;
+        let mut notes = vec![match &plan.list {
+            Some(list) => format!(
+                "wallet {name} pays only addresses in list {list}; once this change is in force, add them with `quorate address add`"
+            ),
+            None => spending.any_recipient_note(name),
+        }];
+
+        if let Some(bound) = plan.max_change_index {
+            notes.push(format!(
+                "wallet {name} may send change up to index {bound}; raise its max_change_index before your wallet software gets there"
+            ));
+        }
+        if let Some(gate) = document.gate()
+            && !gate.covers(name)
+        {
+            notes.push(format!("risk gate {} does not screen this wallet", gate.id()));
+        }
+        for keys in rule_keys(document) {
+            if keys.part == "budget" && keys.wallets.is_some() {
+                notes.push(format!("budget {} does not cover this wallet", keys.id));
+            }
+        }
+        notes
+    }
+
+    /// Renders the only rule of an opaque wallet, which asks for approvals of every message.
+    fn message_rule(
+        &self,
+        document: &Document,
+        daily_count: u32,
+        approval: &ApprovalTerms,
+    ) -> Result<NewTable, EditError> {
+        let matches =
+            NewTable::of("wallet", &self.name).with("initiator", self.initiators(document)?);
+        let rule = NewTable::allow_rule(format_args!("{}-messages", self.name), &matches)
+            .with("limits", array([spending::daily_count_limit(daily_count)]));
+        Ok(Conditions::default().with_terms(document, approval)?.add_to(rule))
+    }
+
+    fn add_opaque(
+        &self,
+        draft: &Draft,
+        wallet: NewTable,
+        rule: NewTable,
+    ) -> Result<Draft, EditError> {
+        let wallet = wallet
+            .with_string("chain", self.chain)
+            .with("kinds", strings(implementation(self.chain.family()).info().kinds));
+        let mut edited = draft.edit(|editor| {
+            editor.add_tables(editor.root(), "wallet", &[wallet])?;
+            editor.add_tables(editor.root(), "rule", &[rule])
+        })?;
+        quorums::check_added(&draft.document, &edited.document)?;
+
+        edited.notes.push(format!(
+            "wallet {} signs any bytes that its approvers accept: no amount or recipient is verified, and its key can never serve a decoded wallet",
+            self.name
         ));
+        Ok(edited)
     }
 
-    match (implementation(args.chain.family()).decodes_effects(), args.daily_count) {
-        (true, None) => {}
-        (false, Some(count)) => return add_opaque(context, draft, args, count).await,
-        (true, Some(_)) => {
-            return Err(Fail::new(Exit::Usage, "--daily-count is only for opaque wallets")
-                .hint("pass --daily-limit and --approve-above instead"));
+    /// Renders the initiators of the new rules. A sweeper can look like a backend, so among several
+    /// machines the default is only one that already makes payments.
+    fn initiators(&self, document: &Document) -> Result<String, EditError> {
+        if !self.initiators.is_empty() {
+            return Ok(strings(BTreeSet::from_iter(&self.initiators)));
         }
-        (false, None) => {
-            return Err(Fail::new(Exit::Usage, "no amount is known for an opaque wallet")
-                .hint("replace --daily-limit and --approve-above with --daily-count N"));
+
+        let mut machines = Vec::from_iter(document.machines().keys());
+        machines.retain(|id| !is_top_up_machine(document, id.as_str()));
+        let mut backends = machines.clone();
+        backends.retain(|id| !grants::only_sweeps(document, id));
+        if let [only] = backends[..]
+            && (machines.len() == 1 || grants::makes_payments(document, only))
+        {
+            return Ok(strings([only]));
         }
+
+        Err(EditError::usage("pass --initiator to say who may request payments").hint(
+            format_args!(
+                "the policy's machines are: {}; `quorate approver add` adds a backend's key",
+                listed(machines)
+            ),
+        ))
     }
-
-    // The amounts can be read only once the policy names the coin.
-    let (named, coin_note) = coin::name(&draft, args)?.unzip();
-    let named = named.as_ref().unwrap_or(&draft);
-    let document = &named.document;
-
-    let list = args.list.clone().unwrap_or_else(|| format!("{name}-recipients"));
-    let list = (!args.any_recipient).then(|| ListId::parse(&list)).transpose();
-    let list = list.map_err(|e| Fail::invalid(format_args!("--list: {e}")))?;
-    let to = list.as_ref().map(|list| NewTable::default().with("list", string(list)).inline());
-
-    let units = Units::of_chain(document, args.chain);
-    let matches = NewTable::default()
-        .with("wallet", string(name))
-        .with("kind", string(Kind::Transfer))
-        .with("to", to.unwrap_or_else(|| string("any")))
-        .with("initiator", initiators(document, args)?);
-    let payments = Payments {
-        prefix: name.to_string(),
-        asset: Asset::Native,
-        matches,
-        like: Vec::new(),
-        large: Conditions::default(),
-    };
-    let rules = payments.rules(document, &units, &args.spending)?;
-
-    let max_fee = max_fee(&units, args)?;
-    let (max_change_index, change_note) = change_bound::choose(args)?.unzip();
-    let wallet = NewTable::default()
-        .with("id", string(name))
-        .with("key_id", string(key_id(context, args).await?))
-        .with_optional("path", args.path.as_ref().map(string))
-        .with_optional("children", children(args).map(string))
-        .with_optional("max_change_index", max_change_index.map(|index| index.to_string()))
-        .with("chain", string(args.chain))
-        .with("kinds", strings([Kind::Transfer]))
-        .with("max_fee", max_fee);
-
-    let edited = named.edit(|editor| {
-        editor.add_tables(editor.root(), "wallet", &[wallet])?;
-        list.iter().try_for_each(|list| add_list(editor, document, list, args))?;
-        editor.add_tables(editor.root(), "rule", &rules)
-    })?;
-    spending::check((&draft, &edited), name, &args.spending)?;
-
-    let note = match &list {
-        Some(list) => format!(
-            "wallet {name} pays only addresses in list {list}; once this change is in force, add them with `quorate address add`"
-        ),
-        None => spending::any_recipient_note(name, &args.spending),
-    };
-    let gate = document.gate().filter(|gate| !gate.covers(name));
-    let unscreened =
-        gate.map(|gate| format!("risk gate {} does not screen this wallet", gate.id()));
-    let notes = [coin_note, Some(note), change_note, unscreened];
-    let mut notes = Vec::from_iter(notes.into_iter().flatten());
-
-    let budgets =
-        rule_keys(document).filter(|keys| keys.part == "budget" && keys.wallets.is_some());
-    notes.extend(budgets.map(|keys| format!("budget {} does not cover this wallet", keys.id)));
-
-    let edited = service::add_founding_relayer(context, edited, name, &mut notes)?;
-    let reply = draft.finish(context, &args.change, edited, notes).await?;
-    Ok(reply.field("list", list.as_ref().map(ListId::as_str).into()))
 }
 
-/// Adds an opaque wallet, with one rule that asks for approvals of every message.
-async fn add_opaque(
-    context: &Context,
-    draft: Draft,
-    args: &WalletAddArgs,
-    daily_count: u32,
-) -> Result<Reply, Fail> {
-    let (name, document) = (&args.name, &draft.document);
-    let matches = NewTable::default()
-        .with("wallet", string(name))
-        .with("initiator", initiators(document, args)?);
-    let limit = NewTable::default()
-        .with("scope", string(Scope::Wallet.as_str()))
-        .with("window", string(DAY))
-        .with("count", daily_count);
-    let rule = NewTable::default()
-        .with("id", string(format_args!("{name}-messages")))
-        .with("effect", string("allow"))
-        .with("match", matches.inline())
-        .with("limits", array([limit.inline()]));
-    let rule = Conditions::default().with_flags(document, &args.spending)?.add_to(rule);
+impl RecipientList {
+    /// Creates the list, or makes an existing one cover the chain's coin.
+    fn write(
+        &self,
+        editor: &mut Editor<'_>,
+        document: &Document,
+        id: &ListId,
+        chain: Chain,
+        approval: &ApprovalTerms,
+    ) -> Result<(), EditError> {
+        let Some(list) = document.address_lists().get(id) else {
+            let approvals = self.approvals.unwrap_or(DEFAULT_APPROVALS);
+            let list = NewTable::of("id", id)
+                .with("chains", strings([chain]))
+                .with("assets", strings([Asset::Native]))
+                .with("add", requirement_table(approval.group(document)?, approvals))
+                .with_string("delay", self.delay.unwrap_or(DAY));
+            return editor.add_tables(editor.root(), "address_list", &[list]);
+        };
 
-    let wallet = NewTable::default()
-        .with("id", string(name))
-        .with("key_id", string(key_id(context, args).await?))
-        .with_optional("path", args.path.as_ref().map(string))
-        .with("chain", string(args.chain))
-        .with("kinds", strings(implementation(args.chain.family()).info().kinds));
-
-    let edited = draft.edit(|editor| {
-        editor.add_tables(editor.root(), "wallet", &[wallet])?;
-        editor.add_tables(editor.root(), "rule", &[rule])
-    })?;
-    quorums::check_added(document, &edited.document)?;
-
-    let note = format!(
-        "wallet {name} signs any bytes that its approvers accept: no amount or recipient is verified, and its key can never serve a decoded wallet"
-    );
-    let reply = draft.finish(context, &args.change, edited, vec![note]).await?;
-    Ok(reply.field("list", Value::Null))
-}
-
-/// Returns the range of deposit addresses. The default lies where Bitcoin wallets have their
-/// receiving addresses, which suits the other chains too.
-fn children(args: &WalletAddArgs) -> Option<String> {
-    let default = || format!("{}/0/*", args.path.as_deref().unwrap_or("m"));
-    let given = args.children.as_ref().map(ToString::to_string);
-    given.or_else(|| args.deposit_addresses.then(default))
-}
-
-/// Returns the initiators of the new rules. A sweeper can look like a backend, so among several
-/// machines the default is only one that already makes payments.
-fn initiators(document: &Document, args: &WalletAddArgs) -> Result<String, Fail> {
-    let all = || document.machines().keys().filter(|id| !is_top_up_machine(document, id.as_str()));
-    let machines = Vec::from_iter(all().filter(|id| !grants::is_sweeper_or_gas(document, id)));
-    match (args.initiators.is_empty(), machines.as_slice()) {
-        (false, _) => Ok(strings(BTreeSet::from_iter(&args.initiators))),
-        (true, [only]) if all().count() == 1 || grants::makes_payments(document, only) => {
-            Ok(strings([only]))
+        let differs = self.approvals.is_some_and(|min| min != list.add.min)
+            || self.delay.is_some_and(|delay| delay != list.delay);
+        if differs {
+            let message =
+                format!("address list {id} exists, with other approvals or another delay");
+            return Err(EditError::conflict(message)
+                .hint("omit --list-approvals and --list-delay, or name a new list"));
         }
-        (true, _) => {
-            Err(Fail::new(Exit::Usage, "pass --initiator to say who may request payments").hint(
-                format_args!(
-                    "the policy's machines are: {}; `quorate approver add` adds a backend's key",
-                    listed(all())
-                ),
-            ))
+
+        let table = editor.entry("address_list", id);
+        if !list.chains.contains(&chain) {
+            editor.add_value(table.key("chains"), string(chain))?;
         }
+        if !list.assets.contains(&Asset::Native) {
+            editor.add_value(table.key("assets"), string(Asset::Native))?;
+        }
+        Ok(())
     }
 }
 
-fn max_fee(units: &Units<'_>, args: &WalletAddArgs) -> Result<String, Fail> {
-    if let Some(written) = &args.max_fee {
-        spending::resolve(units, "--max-fee", written, Asset::Native)?;
-        return Ok(string(written));
+/// Returns the `max_change_index`, which only a Bitcoin wallet has.
+fn change_bound(chain: Chain, chosen: Option<u32>) -> Result<Option<u32>, EditError> {
+    if implementation(chain.family()).info().owns_child_keys {
+        return Ok(Some(chosen.unwrap_or(DEFAULT_CHANGE_BOUND)));
     }
-    let Some(default) = max_fee::default_for(args.chain) else {
-        return Err(Fail::new(
-            Exit::Usage,
-            format_args!("--max-fee is required on {}", args.chain),
-        )
-        .hint("pass about ten times the usual fee of a token transfer on that chain"));
-    };
-    Ok(spending::coin_amount(units, default))
-}
-
-/// Creates the list, or makes an existing one cover the wallet's coin.
-fn add_list(
-    editor: &mut Editor<'_>,
-    document: &Document,
-    id: &ListId,
-    args: &WalletAddArgs,
-) -> Result<(), Fail> {
-    let Some(list) = document.address_lists().get(id) else {
-        let add = NewTable::default()
-            .with("group", string(spending::group(document, &args.spending)?))
-            .with("min", args.list_approvals.unwrap_or(DEFAULT_APPROVALS));
-        let list = NewTable::default()
-            .with("id", string(id))
-            .with("chains", strings([args.chain]))
-            .with("assets", strings([Asset::Native]))
-            .with("add", add.inline())
-            .with("delay", string(args.list_delay.unwrap_or(DAY)));
-        return editor.add_tables(editor.root(), "address_list", &[list]);
-    };
-
-    let differs = args.list_approvals.is_some_and(|min| min != list.add.min)
-        || args.list_delay.is_some_and(|delay| delay != list.delay);
-    if differs {
-        let message = format!("address list {id} exists, with other approvals or another delay");
-        return Err(Fail::new(Exit::Conflict, message)
-            .hint("omit --list-approvals and --list-delay, or name a new list"));
+    if chosen.is_some() {
+        return Err(
+            EditError::usage("--max-change-index is only for Bitcoin wallets").hint("omit it")
+        );
     }
-
-    let table = editor.root().key("address_list").find(id.as_str());
-    if !list.chains.contains(&args.chain) {
-        editor.add_value(table.key("chains"), string(args.chain))?;
-    }
-    if !list.assets.contains(&Asset::Native) {
-        editor.add_value(table.key("assets"), string(Asset::Native))?;
-    }
-    Ok(())
-}
-
-/// Returns the key's id in hexadecimal. A name counts only if a threshold of nodes have signed that
-/// it belongs to that key, so the coordinator cannot substitute another.
-async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<String, Fail> {
-    let name = args.from_key.as_deref().unwrap_or_else(|| args.name.as_str());
-    if name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return Ok(name.to_ascii_lowercase());
-    }
-    let hint = "`quorate key list` shows the keys; without an approver's or operator's certificate or the coordinator, pass the key's id with --from-key";
-    let (key, is_imported) = confirmed_key(context, name, hint).await?;
-    check_scheme(name, &key, args.chain)?;
-    if is_imported && !implementation(args.chain.family()).decodes_effects() {
-        let message = format!("key {name} was imported, so nodes sign no opaque message with it");
-        return Err(Fail::invalid(message).hint("generate a new key with `quorate key create`"));
-    }
-    Ok(hex::encode(key.id()))
-}
-
-/// Fetches an active key that a threshold of nodes confirm, by its name or its whole id, and
-/// whether it was imported. `hint` follows a failed lookup.
-pub(in crate::verbs::policy) async fn confirmed_key(
-    context: &Context,
-    name: &str,
-    hint: &str,
-) -> Result<(PublicKey, bool), Fail> {
-    let lookup = async {
-        let client = context.connect("operator").await?;
-        let info = client.key(name).await?;
-        Ok::<_, Fail>((keys::confirmed_by(client.cluster(), &info).len(), client, info))
-    };
-    let (confirmations, client, info) = lookup.await.map_err(|fail| fail.hint(hint))?;
-    let threshold = client.cluster().threshold;
-    if !info.is(KeyStatus::Active) {
-        let state = printable(&info.state);
-        return Err(Fail::invalid(format_args!("key {name} is not active: it is {state}")));
-    }
-    if confirmations < usize::from(threshold) {
-        let message =
-            format!("only {confirmations} of the {threshold} required nodes confirm key {name}");
-        return Err(Fail::new(Exit::Unavailable, message).hint(
-            "start the nodes and run the command again; if this persists, suspect the coordinator",
-        ));
-    }
-    Ok((PublicKey::decode(&info.public_package)?, info.imported))
-}
-
-fn check_scheme(name: &str, key: &PublicKey, chain: Chain) -> Result<(), Fail> {
-    let family = implementation(chain.family());
-    let mut schemes = Vec::from_iter(family.info().schemes.iter().map(|scheme| scheme.as_str()));
-    // An opaque chain is named after its only scheme.
-    schemes.retain(|it| family.decodes_effects() || family.parse_network(it) == Some(chain));
-    if schemes.contains(&key.scheme()) {
-        return Ok(());
-    }
-    let message =
-        format!("key {name} has the scheme {}, which cannot sign for {chain}", key.scheme());
-    let schemes = listed(schemes);
-    Err(Fail::invalid(message).hint(format_args!("use a key with one of these schemes: {schemes}")))
+    Ok(None)
 }

@@ -10,6 +10,7 @@ use quorate_policy::{
     id::{CredentialId, GroupId, PrincipalId, RuleId, WalletId},
     time::Period,
 };
+use quorate_policy_editors::acknowledgements;
 
 use super::{
     NonceAccountCommand,
@@ -68,6 +69,15 @@ pub(crate) enum Acknowledgements {
     Strict,
     /// Three nodes pay while one is away; the relayer, the coordinator and one node can pay twice
     Majority,
+}
+
+impl From<Acknowledgements> for acknowledgements::Acknowledgements {
+    fn from(value: Acknowledgements) -> Self {
+        match value {
+            Acknowledgements::Strict => Self::Strict,
+            Acknowledgements::Majority => Self::Majority,
+        }
+    }
 }
 
 /// Parses a value of `--enrol`.
@@ -306,8 +316,10 @@ pub(crate) struct WalletAddArgs {
 /// Parses a value of `max_change_index`.
 pub(super) fn change_bound(text: &str) -> Result<u32, String> {
     let (lowest, highest) = CHANGE_BOUNDS.into_inner();
-    let index = text.parse().ok().filter(|index| CHANGE_BOUNDS.contains(index));
-    index.ok_or_else(|| format!("expected a number from {lowest} to {highest}"))
+    match text.parse() {
+        Ok(index) if CHANGE_BOUNDS.contains(&index) => Ok(index),
+        _ => Err(format!("expected a number from {lowest} to {highest}")),
+    }
 }
 
 /// `quorate wallet asset`.

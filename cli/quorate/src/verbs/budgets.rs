@@ -43,10 +43,10 @@ fn amount(status: &BudgetStatus, number: &str) -> String {
 
 /// Describes what is left of a bound, and whether the request fits it.
 fn usage(status: &BudgetStatus) -> String {
-    let amount = |number: &Option<String>| number.as_deref().map(|it| amount(status, it));
+    let amount = |number: &Option<String>| number.as_deref().map(|text| amount(status, text));
     let asked = amount(&status.asked);
     let max = amount(&status.max).unwrap_or_default();
-    let Some((left, window_ms)) = amount(&status.left).zip(status.window_ms) else {
+    let (Some(left), Some(window_ms)) = (amount(&status.left), status.window_ms) else {
         return match asked {
             Some(asked) => format!("{asked} exceeds the {max} for one payment"),
             None => "never fits, because the budget cannot determine its value".to_owned(),
@@ -79,7 +79,8 @@ pub(super) fn status_lines(list: &BudgetList) -> String {
     let mut counters = Vec::from_iter(&list.budgets);
     counters.sort_by_key(|status| Reverse(status.left != status.max));
     let shown = counters.into_iter().take(MAX_IN_STATUS);
-    let mut text: String = shown.map(|it| format!("budget    {}\n", sentence(it))).collect();
+    let mut text: String =
+        shown.map(|status| format!("budget    {}\n", sentence(status))).collect();
 
     let omitted = usize::try_from(list.omitted).unwrap_or(usize::MAX);
     let more = list.budgets.len().saturating_sub(MAX_IN_STATUS).saturating_add(omitted);
@@ -90,13 +91,13 @@ pub(super) fn status_lines(list: &BudgetList) -> String {
 }
 
 pub(super) fn objects(budgets: &[BudgetStatus]) -> Value {
-    let object = |it: &BudgetStatus| {
+    let object = |status: &BudgetStatus| {
         json!({
-            "budget": it.budget, "bound": it.bound, "unit": it.unit, "initiator": it.initiator,
-            "wallet": it.wallet, "window_ms": it.window_ms, "max": it.max, "used": it.used,
-            "left": it.left, "reduced": it.is_reduced.then_some(true),
-            "refills_ms": it.refills_ms,
-            "hard_cap": it.is_hard_cap, "asked": it.asked, "exceeded": it.is_exceeded,
+            "budget": status.budget, "bound": status.bound, "unit": status.unit, "initiator": status.initiator,
+            "wallet": status.wallet, "window_ms": status.window_ms, "max": status.max, "used": status.used,
+            "left": status.left, "reduced": status.is_reduced.then_some(true),
+            "refills_ms": status.refills_ms,
+            "hard_cap": status.is_hard_cap, "asked": status.asked, "exceeded": status.is_exceeded,
         })
     };
     budgets.iter().map(object).collect()

@@ -13,6 +13,7 @@ use quorate_policy::{
 use quorate_proto::v1::FreezeState;
 use serde_json::{Value, json};
 
+use super::proposal::read_statements;
 use crate::{
     args::{FreezeArgs, PersonArgs, UnfreezeArgs},
     context::Context,
@@ -49,19 +50,20 @@ fn sign_freeze(context: &Context, person: &PersonArgs) -> Result<Signing, Fail> 
 }
 
 pub(super) async fn send(context: &Context, signed: &SignedStatement) -> Result<Reply, Fail> {
-    let sent = async { Ok(deliver_freeze(&context.connect("client").await?, signed).await?) };
-    let delivered = sent.await.map_err(hint_bypass)?;
+    let client = context.connect("client").await.map_err(hint_bypass)?;
+    let delivered =
+        deliver_freeze(&client, signed).await.map_err(|error| hint_bypass(error.into()))?;
     Ok(with_lacking(state_reply(&delivered.state), &delivered.lacking))
 }
 
 /// Adds the nodes that lack a stop, which are too few to sign, to its reply.
-pub(super) fn with_lacking(reply: Reply, lacking: &[u32]) -> Reply {
-    let warn = |reply: Reply, node| {
-        reply.line(&format!(
+pub(super) fn with_lacking(mut reply: Reply, lacking: &[u32]) -> Reply {
+    for node in lacking {
+        reply = reply.line(&format!(
             "WARNING: node {node} lacks it until it reconnects, or until `quorate node order` delivers it on its host"
-        ))
-    };
-    lacking.iter().fold(reply, warn).field("lacking", json!(lacking))
+        ));
+    }
+    reply.field("lacking", json!(lacking))
 }
 
 /// Adds a hint on bypassing an unavailable coordinator to a failed freeze or suspension.
@@ -81,7 +83,8 @@ pub(super) fn write_order(
     subcommand: &str,
 ) -> Result<Reply, Fail> {
     let wrote = people::write_statement(out, signed)?;
-    let (record, file) = (record_of(signed), shell_word(out));
+    let record = record_of(signed);
+    let file = shell_word(out);
     let expires_ms = signed.statement().common().expires_ms;
     let human = format!(
         "{wrote} {}: record {record}\nit has no effect until it is delivered, before {}:\n  quorate {subcommand} --statement {file}\n\
@@ -102,33 +105,9 @@ fn record_of(signed: &SignedStatement) -> RecordId {
 /// # Errors
 /// The quorum is incomplete, a statement is refused, or the coordinator is unreachable.
 pub(crate) async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<Reply, Fail> {
-    let mut statements = Vec::new();
-    for path in &args.statements {
-        statements.push(people::read_statement(path)?);
-    }
-
+    let mut statements = read_statements(&args.statements)?;
     if let Some(person) = &args.person() {
-        let named = named_freezes(&args.freezes)?;
-        let freezes = match (&named, &person.ssh_signature) {
-            (None, None) => freezes_to_lift(context, args).await?,
-            _ => named.clone(),
-        };
-
-        let fresh = || {
-            let common = common_of(context, person)?;
-            Ok(match freezes {
-                Some(freezes) => Statement::Lift(NamedUnfreeze { common, freezes }),
-                None => Statement::Unfreeze(Unfreeze { common }),
-            })
-        };
-        let check = |statement: &Statement| match (statement, &named) {
-            (Statement::Unfreeze(_) | Statement::Lift(_), None) => Ok(()),
-            (Statement::Lift(lift), Some(named)) if lift.freezes == *named => Ok(()),
-            (_, Some(_)) => Err(Fail::invalid("the statement does not lift these freezes")),
-            (_, None) => Err(Fail::invalid("the statement is not an unfreeze")),
-        };
-
-        match people::sign(context, person, fresh, check)? {
+        match sign_unfreeze(context, args, person).await? {
             Signing::Done(signed) => statements.push(*signed),
             Signing::Written => return Ok(written(person)),
         }
@@ -149,8 +128,36 @@ pub(crate) async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<R
     }
 }
 
+async fn sign_unfreeze(
+    context: &Context,
+    args: &UnfreezeArgs,
+    person: &PersonArgs,
+) -> Result<Signing, Fail> {
+    let named = named_freezes(&args.freezes)?;
+    let freezes = match (&named, &person.ssh_signature) {
+        (None, None) => freezes_to_lift(context, args).await?,
+        _ => named.clone(),
+    };
+
+    let fresh = || {
+        let common = common_of(context, person)?;
+        Ok(match freezes {
+            Some(freezes) => Statement::Lift(NamedUnfreeze { common, freezes }),
+            None => Statement::Unfreeze(Unfreeze { common }),
+        })
+    };
+    let check = |statement: &Statement| match (statement, &named) {
+        (Statement::Unfreeze(_) | Statement::Lift(_), None) => Ok(()),
+        (Statement::Lift(lift), Some(named)) if lift.freezes == *named => Ok(()),
+        (_, Some(_)) => Err(Fail::invalid("the statement does not lift these freezes")),
+        (_, None) => Err(Fail::invalid("the statement is not an unfreeze")),
+    };
+    people::sign(context, person, fresh, check)
+}
+
 fn write_unfreeze(path: &Path, signed: &SignedStatement) -> Result<Reply, Fail> {
-    let (wrote, file) = (people::write_statement(path, signed)?, shell_word(path));
+    let wrote = people::write_statement(path, signed)?;
+    let file = shell_word(path);
     let freezes: Vec<String> = match signed.statement() {
         Statement::Lift(lift) => lift.freezes.iter().map(RecordId::to_string).collect(),
         _ => Vec::new(),
@@ -187,7 +194,7 @@ fn named_freezes(named: &[String]) -> Result<Option<Vec<RecordId>>, Fail> {
         let message = format!("one unfreeze can list at most {MAX_LIFTED} freezes");
         return Err(Fail::invalid(message).hint("lift the rest with another unfreeze"));
     }
-    Ok((!records.is_empty()).then(|| records.into_iter().collect()))
+    Ok(if records.is_empty() { None } else { Some(records.into_iter().collect()) })
 }
 
 /// Returns the freezes that the coordinator or `--state` lists. If the statement is only written to
@@ -213,11 +220,13 @@ async fn active_freezes(client: &Client) -> Option<Vec<RecordId>> {
     if standing.is_empty() || standing.len() > MAX_LIFTED {
         return None;
     }
-    let names = standing.iter().map(|one| one.record.as_ref().try_into().ok());
-    let mut names: Vec<RecordId> =
-        names.map(|name| name.map(RecordId::from_bytes)).collect::<Option<_>>()?;
-    names.sort_unstable();
-    Some(names)
+
+    let mut records = Vec::new();
+    for freeze in standing {
+        records.push(RecordId::from_bytes(freeze.record.as_ref().try_into().ok()?));
+    }
+    records.sort_unstable();
+    Some(records)
 }
 
 /// Adds a hint to a refused unfreeze. The coordinator does not keep the statements of an incomplete
@@ -247,6 +256,7 @@ pub(super) fn common_of(context: &Context, person: &PersonArgs) -> Result<Statem
     people::common(cluster.as_str(), &person.person, &person.credential)
 }
 
+/// The reply once a statement's body is written for `ssh-keygen`.
 pub(super) fn written(person: &PersonArgs) -> Reply {
     let body = person.ssh_body.clone().unwrap_or_default();
     let command = people::ssh_command(&body);

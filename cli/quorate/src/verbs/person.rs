@@ -18,7 +18,7 @@ const SERVICE_ADVICE: &str = "that is only for a backend, which can then request
     for a guardian or risk gate, put the id and key into its own table with `quorate policy edit`\n";
 
 pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
-    let (name, credential) = (&args.name, &args.credential);
+    let PersonKeygenArgs { name, credential, .. } = args;
     let file = args.out.clone().unwrap_or_else(|| format!("{name}.key").into());
     let public_file = file.with_added_extension("pub");
 

@@ -1,25 +1,26 @@
 //! `quorate policy`.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use quorate_client::{Client, Error, Fix};
 use quorate_policy::{
     document::{Document, DocumentError, PolicyHash, incomplete::Draft},
-    statement::SignedStatement,
     time::format_utc,
 };
 use quorate_proto::v1::{NodePolicy, PolicyInfo};
 use serde_json::{Value, json};
 
 use self::review::Baseline;
-use super::waiting::{MAX_IN_STATUS, Waiting};
+use super::{
+    proposal::read_statements,
+    waiting::{MAX_IN_STATUS, Waiting},
+};
 use crate::{
     args::{PolicyActivateArgs, PolicyCommand},
     bounded,
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
-    people,
 };
 
 pub(super) mod addition_summary;
@@ -47,6 +48,9 @@ mod vaults;
 mod wallet_keys;
 mod warnings;
 
+/// The timeout for optional questions. It is short because approvers also sign offline.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Runs the subcommand.
 ///
 /// # Errors
@@ -73,11 +77,42 @@ pub(crate) async fn run(context: &Context, command: PolicyCommand) -> Result<Rep
     }
 }
 
-/// Reads and parses a document.
-fn read(path: &Path) -> Result<(Vec<u8>, Document), Fail> {
-    let bytes = bounded::read(path, bounded::POLICY_FILE)?;
-    let document = Document::parse(&bytes).map_err(|e| document_errors(path, &e))?;
-    Ok((bytes, document))
+/// A policy document with its exact bytes, which its hash covers.
+struct PolicyFile {
+    bytes: Vec<u8>,
+    document: Document,
+}
+
+impl PolicyFile {
+    fn read(path: &Path) -> Result<Self, Fail> {
+        let bytes = bounded::read(path, bounded::POLICY_FILE)?;
+        let document = Document::parse(&bytes).map_err(|error| document_errors(path, &error))?;
+        Ok(Self { bytes, document })
+    }
+
+    /// Fetches the active policy. Fails with [`Exit::Waiting`] before the first one.
+    async fn fetch(client: &Client) -> Result<Self, Fail> {
+        let bytes = active(client).await?.document.to_vec();
+        let document = Document::parse(&bytes).map_err(|error| {
+            Fail::invalid(format_args!("failed to parse the active policy: {error}"))
+                .hint("use the build that the coordinator runs")
+        })?;
+        Ok(Self { bytes, document })
+    }
+
+    fn hash(&self) -> PolicyHash {
+        PolicyHash::of(&self.bytes)
+    }
+
+    /// Returns whether `next` names this document as its predecessor.
+    fn is_followed_by(&self, next: &Document) -> bool {
+        next.prev_hash() == Some(&self.hash())
+    }
+}
+
+/// Returns the result of an optional question to the coordinator, if it answers in time.
+async fn ask_briefly<T>(question: impl Future<Output = Option<T>>) -> Option<T> {
+    tokio::time::timeout(FETCH_TIMEOUT, question).await.ok()?
 }
 
 /// Reads a policy or a draft without keys, and says which values are stand-ins.
@@ -93,75 +128,64 @@ fn read_draft(context: &Context, path: &Path) -> Result<Draft, Fail> {
 }
 
 fn document_errors(path: &Path, error: &DocumentError) -> Fail {
-    let lines: Vec<String> = error
-        .problems
-        .iter()
-        .map(|p| {
-            let text = format!("{} {}", p.path, p.message);
-            format!("{}:{}:{}: {}", path.display(), p.line, p.column, text.trim_start())
-        })
-        .collect();
+    let lines = Vec::from_iter(error.problems.iter().map(|problem| {
+        let text = format!("{} {}", problem.path, problem.message);
+        format!("{}:{}:{}: {}", path.display(), problem.line, problem.column, text.trim_start())
+    }));
     Fail::new(Exit::CheckFailed, lines.join("\n"))
         .hint("all problems are listed above; fix them and check again")
 }
 
 async fn activate(context: &Context, args: &PolicyActivateArgs) -> Result<Reply, Fail> {
-    let statements = args
-        .statements
-        .iter()
-        .map(|path| people::read_statement(path))
-        .collect::<Result<Vec<SignedStatement>, Fail>>()?;
-
+    let statements = read_statements(&args.statements)?;
     if let Some(text) = restriction::RestrictionDocument::read(&args.document)? {
         if args.dry_run {
             let message = "a restriction has no dry run; submit it with `quorate policy activate`, without --dry-run";
             return Err(Fail::new(Exit::Usage, message));
         }
-        let (client, mut taken) =
-            (context.connect("client").await?, restriction::Submissions::default());
-        taken.add(&client, &text, &statements).await?;
-        return Ok(taken.reply());
+        let client = context.connect("client").await?;
+        let mut submitted = restriction::Submissions::default();
+        submitted.add(&client, &text, &statements).await?;
+        return Ok(submitted.reply());
     }
 
-    let (bytes, document) = read(&args.document)?;
+    let file = PolicyFile::read(&args.document)?;
     let client = context.connect("operator").await?;
     // Failing to list what the version cancels must not keep a veto from being installed.
-    let cancels = Baseline::fetch(&client).await.ok();
-    let cancels = cancels.map(|it| it.cancelled_by(&document, &PolicyHash::of(&bytes)));
-    let with_cancels = |reply: Reply| {
-        let lines = cancels.iter().flatten().map(|line| format!("cancels  {line}"));
-        lines.fold(reply, |reply, line| reply.line(&line)).field("cancels", json!(cancels))
-    };
+    let cancels = Baseline::fetch(&client).await.ok().map(|baseline| baseline.cancelled_by(&file));
 
     let answer = if args.dry_run {
-        client.propose_policy(&bytes, &statements).await
+        client.propose_policy(&file.bytes, &statements).await
     } else {
-        client.install_policy(&bytes, &statements).await
+        client.install_policy(&file.bytes, &statements).await
     };
-    match answer {
-        Ok(info) if !args.dry_run => Ok(with_cancels(policy_reply(&info))),
-        Ok(info) => Ok(with_cancels(policy_reply(&info))
-            .line("nothing was installed: `quorate policy activate` without --dry-run does that")),
-        Err(error) => match installed(&client, &document, &bytes, &error).await {
-            Some(info) => Ok(with_cancels(policy_reply(&info))),
-            None => Err(refused(error, &args.document)),
-        },
+    let is_only_checked = args.dry_run && answer.is_ok();
+    let info = match answer {
+        Ok(info) => info,
+        Err(error) => {
+            installed(&client, &file, &error).await.ok_or_else(|| refused(error, &args.document))?
+        }
+    };
+
+    let mut reply = policy_reply(&info).field("cancels", json!(cancels));
+    for cancelled in cancels.iter().flatten() {
+        reply = reply.line(&format!("cancels  {cancelled}"));
     }
+    if is_only_checked {
+        reply = reply
+            .line("nothing was installed: `quorate policy activate` without --dry-run does that");
+    }
+    Ok(reply)
 }
 
 /// Returns the cluster's copy of the document, if it was refused only because it is already
 /// installed.
-async fn installed(
-    client: &Client,
-    document: &Document,
-    bytes: &[u8],
-    error: &Error,
-) -> Option<PolicyInfo> {
+async fn installed(client: &Client, file: &PolicyFile, error: &Error) -> Option<PolicyInfo> {
     if !matches!(error, Error::Fix(Fix::Malformed { .. })) {
         return None;
     }
-    let info = client.policy(document.version()).await.ok()?;
-    (info.hash[..] == PolicyHash::of(bytes).as_bytes()[..]).then_some(info)
+    let info = client.policy(file.document.version()).await.ok()?;
+    if info.hash[..] == file.hash().as_bytes()[..] { Some(info) } else { None }
 }
 
 /// Adds a hint to a refusal. The coordinator does not keep the statements of an incomplete quorum.
@@ -202,18 +226,19 @@ async fn active(client: &Client) -> Result<PolicyInfo, Fail> {
 
 async fn show(context: &Context) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
-    let (info, waiting) = (active(&client).await?, Waiting::fetch(&client).await?);
+    let info = active(&client).await?;
+    let waiting = Waiting::fetch(&client).await?;
     // Standard output is the exact document, which people redirect to a file.
     if waiting.count() > 0 && !context.output.is_json() {
         context.output.note(waiting.lines(MAX_IN_STATUS).trim_end());
     }
-    let text = String::from_utf8_lossy(&info.document).into_owned();
-    let mut json = object(&info);
-    if let Value::Object(fields) = &mut json {
-        fields.insert("document".to_owned(), text.clone().into());
-        fields.extend(waiting.fields().map(|(name, value)| (name.to_owned(), value)));
+
+    let text = String::from_utf8_lossy(&info.document);
+    let mut reply = Reply::new(text.clone(), object(&info)).field("document", text.into());
+    for (name, value) in waiting.fields() {
+        reply = reply.field(name, value);
     }
-    Ok(Reply::new(text, json))
+    Ok(reply)
 }
 
 fn policy_reply(info: &PolicyInfo) -> Reply {
@@ -230,32 +255,37 @@ fn policy_reply(info: &PolicyInfo) -> Reply {
     for reason in &info.waits {
         human.push_str(&format!("         because {reason}\n"));
     }
-    human.push_str(&answers(&info.nodes).0);
+    human.push_str(&node_lines(&info.nodes));
+
     let refused = info.nodes.iter().any(|node| node.failure.is_some());
     let exit = if refused { Exit::CheckFailed } else { Exit::Done };
     Reply::new(human, object(info)).exit(exit)
 }
 
-/// Formats each node's response to a document, as text and JSON.
-pub(super) fn answers(nodes: &[NodePolicy]) -> (String, Vec<Value>) {
-    let one = |n: &NodePolicy| {
-        let line = match &n.failure {
-            Some(failure) => {
-                format!("node {}   refused: {}; {}\n", n.index, failure.message, failure.hint)
-            }
-            None => format!("node {}   accepted\n", n.index),
-        };
-        let version = n.state.as_ref().map(|s| s.version);
-        let json = json!({"index": n.index, "version": version, "failure": n.failure.as_ref().map(|f| &f.message)});
-        (line, json)
+/// Formats each node's response to a document.
+pub(super) fn node_lines(nodes: &[NodePolicy]) -> String {
+    let line = |node: &NodePolicy| match &node.failure {
+        Some(failure) => {
+            format!("node {}   refused: {}; {}\n", node.index, failure.message, failure.hint)
+        }
+        None => format!("node {}   accepted\n", node.index),
     };
-    nodes.iter().map(one).unzip()
+    nodes.iter().map(line).collect()
+}
+
+pub(super) fn node_objects(nodes: &[NodePolicy]) -> Value {
+    let object = |node: &NodePolicy| {
+        let version = node.state.as_ref().map(|state| state.version);
+        let failure = node.failure.as_ref().map(|failure| &failure.message);
+        json!({"index": node.index, "version": version, "failure": failure})
+    };
+    nodes.iter().map(object).collect()
 }
 
 fn object(info: &PolicyInfo) -> Value {
-    let (_, nodes) = answers(&info.nodes);
     json!({
         "version": info.version, "hash": hex::encode(&info.hash), "active": info.active,
-        "effective_ms": info.effective_ms, "change": info.change, "waits": info.waits, "signatures": info.signatures.len(), "nodes": nodes,
+        "effective_ms": info.effective_ms, "change": info.change, "waits": info.waits, "signatures": info.signatures.len(),
+        "nodes": node_objects(&info.nodes),
     })
 }

@@ -62,11 +62,13 @@ pub(super) async fn propose(
 
     // Repeating the command would produce other bytes than those that are signed.
     let body = signer.person()?.ssh_body.unwrap_or_default();
-    let [draft, signature] = ["draft", "sig"].map(|ending| body.with_added_extension(ending));
+    let draft = body.with_added_extension("draft");
     disk::write_new(&draft, &documents.concat())?;
 
     let command = people::ssh_command(&body);
-    let [draft_word, body_word, signature] = [&draft, &body, &signature].map(|it| shell_word(it));
+    let draft_word = shell_word(&draft);
+    let body_word = shell_word(&body);
+    let signature = shell_word(&body.with_added_extension("sig"));
     let next = format!(
         "quorate proposal open {draft_word} --ssh-body {body_word} --ssh-signature {signature}"
     );
@@ -87,13 +89,15 @@ async fn open_all(
     signer: &SignerArgs,
 ) -> Result<Option<Reply>, Fail> {
     signer.person()?;
-    let (baseline, mut reviews) = (Baseline::fetch(client).await?, Vec::new());
+    let baseline = Baseline::fetch(client).await?;
+    let mut reviews = Vec::new();
     for document in documents {
         reviews.push(baseline.review(context, client, document, name).await?);
     }
     let Some(consents) = confirm_and_sign(context, client, &reviews, signer).await? else {
         return Ok(None);
     };
+
     let mut outcomes = Outcomes::default();
     for ((document, review), consent) in documents.iter().zip(&reviews).zip(consents) {
         outcomes.add(client.open_proposal(document, &[consent]).await, Some(review))?;
@@ -114,10 +118,12 @@ async fn confirm_and_sign(
         let message = format!("--ssh-body signs one proposal, but there are {}", reviews.len());
         return Err(Fail::new(Exit::Usage, message).hint("pass the SSH key with --signing-key"));
     }
+
     for review in reviews {
         review.show(context);
     }
     signer.confirm(context).await?;
+
     let mut consents = Vec::new();
     for review in reviews {
         let common = || people::common(client.cluster_id(), &person.person, &person.credential);
@@ -130,7 +136,7 @@ async fn confirm_and_sign(
     Ok(Some(consents))
 }
 
-fn read_statements(paths: &[PathBuf]) -> Result<Vec<SignedStatement>, Fail> {
+pub(super) fn read_statements(paths: &[PathBuf]) -> Result<Vec<SignedStatement>, Fail> {
     paths.iter().map(|path| people::read_statement(path)).collect()
 }
 
@@ -154,8 +160,10 @@ async fn list(context: &Context, args: &ProposalListArgs) -> Result<Reply, Fail>
         return order::list(context, args.ended, args.limit).await;
     }
     let waiting = Waiting::fetch(&context.connect("client").await?).await?;
-    let text = Some(waiting.lines(MAX_CHANGES)).filter(|text| !text.is_empty());
-    let text = text.unwrap_or_else(|| "no change is waiting".to_owned());
+    let mut text = waiting.lines(MAX_CHANGES);
+    if text.is_empty() {
+        text.push_str("no change is waiting");
+    }
     Ok(Reply::new(text, Value::from_iter(waiting.fields())))
 }
 
@@ -186,14 +194,15 @@ async fn show(context: &Context, args: &ProposalShowArgs) -> Result<Reply, Fail>
 
     let baseline = Baseline::fetch(&client).await?;
     let (found, review) = fetch(context, &client, &baseline, &args.id).await?;
-    let (change, mut text) = (found.change.unwrap_or_default(), review.text());
+    let change = found.change.unwrap_or_default();
+    let mut text = review.text();
     if !change.author.is_empty() {
         text.push_str(&format!("proposed by {}\n", printable(&change.author)));
     }
     text.push_str(&waiting::progress(&change).join("\n"));
-    text.extend(
-        waiting::sign_command(&change).map(|command| format!("\nto sign it:\n  {command}")),
-    );
+    if let Some(command) = waiting::sign_command(&change) {
+        text.push_str(&format!("\nto sign it:\n  {command}"));
+    }
 
     if let Some(out) = &args.out {
         if found.document.is_empty() {
@@ -209,7 +218,7 @@ async fn show(context: &Context, args: &ProposalShowArgs) -> Result<Reply, Fail>
 
     let reply = Reply::new(text, waiting::object(&change))
         .field("document", String::from_utf8_lossy(&found.document).into());
-    Ok(review.fields().into_iter().fold(reply, |reply, (name, value)| reply.field(name, value)))
+    Ok(review.add_to(reply))
 }
 
 /// Returns the id of the only proposal that waits for a person. Key operations count only if nothing
@@ -234,8 +243,8 @@ async fn only_proposal_for(client: &Client, person: &str) -> Result<String, Fail
             .hint("`quorate proposal list` shows what waits, and for whom")),
         [only] => Ok(hex::encode(&only.id)),
         several => {
-            let line = |it: &WaitingItem| {
-                format!("\n  {}  {}", waiting::short_id(it), printable(&it.summary))
+            let line = |change: &WaitingItem| {
+                format!("\n  {}  {}", waiting::short_id(change), printable(&change.summary))
             };
             let lines: String = several.iter().take(MAX_IN_STATUS).map(line).collect();
             let message = format!("{} proposals wait for {person}:{lines}", several.len());
@@ -250,7 +259,8 @@ async fn sign(context: &Context, args: &ProposalSignArgs) -> Result<Reply, Fail>
         return key_operation::sign(context, args, &args.ids).await;
     }
 
-    let (person, mut ids) = (args.signer.person()?.person, args.ids.clone());
+    let person = args.signer.person()?.person;
+    let mut ids = args.ids.clone();
     // Unless somebody reads the change, only its id keeps the coordinator from choosing it. A prefix
     // is not enough: two documents with the same 16 digits take about 2^32 hashes to find.
     if args.signer.yes && (ids.is_empty() || ids.iter().any(|id| id.len() != 64)) {
@@ -269,7 +279,8 @@ async fn sign(context: &Context, args: &ProposalSignArgs) -> Result<Reply, Fail>
         }
     }
 
-    let (baseline, mut reviews) = (Baseline::fetch(&client).await?, Vec::<Review>::new());
+    let baseline = Baseline::fetch(&client).await?;
+    let mut reviews = Vec::<Review>::new();
     for id in &ids {
         let (_, review) = fetch(context, &client, &baseline, id).await?;
         if reviews.iter().all(|earlier| earlier.id != review.id) {
@@ -293,7 +304,9 @@ async fn send(context: &Context, args: &ProposalSendArgs) -> Result<Reply, Fail>
     if let Some(reply) = key_operation::send(context, args, &statements).await? {
         return Ok(reply);
     }
-    let (client, mut outcomes) = (context.connect("client").await?, Outcomes::default());
+
+    let client = context.connect("client").await?;
+    let mut outcomes = Outcomes::default();
     for statement in &statements {
         // Another statement has just completed this quorum.
         if !outcomes.is_installed(statement.statement()) {
@@ -310,13 +323,19 @@ async fn discard(context: &Context, args: &ProposalDiscardArgs) -> Result<Reply,
         return Err(Fail::invalid("a key operation cannot be discarded")
             .hint("an operator cancels it with `quorate proposal cancel`"));
     }
+
     let change = client.proposal(&args.id).await?.change.unwrap_or_default();
-    let id = <[u8; 32]>::try_from(change.id.as_ref()).ok().filter(|_| change.kind != "unfreeze");
-    let request = id.ok_or_else(|| {
-        Fail::invalid("an unfreeze cannot be discarded").hint("its signatures expire by themselves")
-    })?;
-    let (id, summary) = (hex::encode(request), printable(&change.summary));
+    let request = match <[u8; 32]>::try_from(change.id.as_ref()) {
+        Ok(request) if change.kind != "unfreeze" => request,
+        _ => {
+            return Err(Fail::invalid("an unfreeze cannot be discarded")
+                .hint("its signatures expire by themselves"));
+        }
+    };
+    let id = hex::encode(request);
+    let summary = printable(&change.summary);
     context.output.must_see(&format!("You are about to discard proposal {id}: {summary}"));
+
     let fresh = |common| Ok(Statement::Cancel(Cancel { common, request }));
     let check = |statement: &Statement| match statement {
         Statement::Cancel(cancel) if cancel.request == request => Ok(()),

@@ -36,7 +36,6 @@ pub(crate) async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, 
 }
 
 fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
-    let is_about = |it: &Suspend| it.holder == args.holder && it.suspended == args.suspended;
     let fresh = || {
         Ok(Statement::Suspend(Suspend {
             common: freeze::common_of(context, &args.person)?,
@@ -45,18 +44,22 @@ fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
         }))
     };
     let check = |statement: &Statement| match statement {
-        Statement::Suspend(it) if is_about(it) => Ok(()),
+        Statement::Suspend(signed)
+            if signed.holder == args.holder && signed.suspended == args.suspended =>
+        {
+            Ok(())
+        }
         _ => Err(Fail::invalid("the statement does not suspend this credential")),
     };
     people::sign(context, &args.person, fresh, check)
 }
 
-/// Sends the suspension of `(holder, credential)`. The printed vetoes use `signer`'s flags, if they
+/// Sends the suspension of a credential. The printed vetoes use `signer`'s flags, if they
 /// are known.
 pub(super) async fn send(
     context: &Context,
     signed: &SignedStatement,
-    suspended: (&str, &str),
+    (holder, credential): (&str, &str),
     signer: Option<&PersonArgs>,
 ) -> Result<Reply, Fail> {
     let client = context.connect("client").await.map_err(freeze::hint_bypass)?;
@@ -64,26 +67,26 @@ pub(super) async fn send(
     let DeliveredStop { state: list, lacking } =
         delivered.map_err(|error| freeze::hint_bypass(error.into()))?;
 
-    let lines = list.suspended.iter().map(|one| {
-        let since = format_utc(one.since_ms);
+    let lines = list.suspended.iter().map(|suspension| {
+        let since = format_utc(suspension.since_ms);
         format!(
             "credential {} of {} is suspended since {since}, by {}: record {}\n",
-            one.credential,
-            one.person,
-            one.by,
-            hex::encode(&one.record)
+            suspension.credential,
+            suspension.person,
+            suspension.by,
+            hex::encode(&suspension.record)
         )
     });
 
-    let objects = list.suspended.iter().map(|one| {
+    let objects = list.suspended.iter().map(|suspension| {
         json!({
-            "record": hex::encode(&one.record), "person": one.person, "credential": one.credential,
-            "by": one.by, "since_ms": one.since_ms,
+            "record": hex::encode(&suspension.record), "person": suspension.person, "credential": suspension.credential,
+            "by": suspension.by, "since_ms": suspension.since_ms,
         })
     });
     let json = json!({"suspended": objects.collect::<Vec<_>>()});
 
     let reply = freeze::with_lacking(Reply::new(lines.collect::<String>(), json), &lacking);
-    let reply = vetoes::add(reply, context, &client, suspended, signer).await;
-    Ok(additions::add(reply, &client, suspended.0).await)
+    let reply = vetoes::add(reply, context, &client, holder, credential, signer).await;
+    Ok(additions::add(reply, &client, holder).await)
 }

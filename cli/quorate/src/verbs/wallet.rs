@@ -6,7 +6,10 @@ use super::{
     rpc,
 };
 use crate::{
-    args::{change::WalletCommand, rpc::RpcCommand},
+    args::{
+        change::{AssetCommand, LimitCommand, WalletCommand},
+        rpc::RpcCommand,
+    },
     certificate_metrics,
     context::Context,
     fail::Fail,
@@ -15,12 +18,16 @@ use crate::{
 
 pub(super) async fn run(context: &Context, command: WalletCommand) -> Result<Reply, Fail> {
     match command {
-        WalletCommand::Add(args) => Box::pin(change::wallet::run(context, &args)).await,
+        WalletCommand::Add(args) => Box::pin(change::wallet::add(context, &args)).await,
         WalletCommand::List => Box::pin(listing::wallets(context)).await,
         WalletCommand::Pins(args) => Box::pin(pins::run(context, &args)).await,
-        WalletCommand::Asset(command) => Box::pin(change::asset::run(context, &command)).await,
+        WalletCommand::Asset(AssetCommand::Add(args)) => {
+            Box::pin(change::wallet::add_asset(context, &args)).await
+        }
         WalletCommand::Vault(command) => Box::pin(change::vault::run(context, &command)).await,
-        WalletCommand::Limit(command) => Box::pin(change::limit::run(context, &command)).await,
+        WalletCommand::Limit(LimitCommand::Set(args)) => {
+            Box::pin(change::wallet::set_limit(context, &args)).await
+        }
         WalletCommand::Allowance(command) => Box::pin(allowance::run(context, command)).await,
         WalletCommand::NonceAccount(command) => {
             Box::pin(nonce_account::run(context, command)).await

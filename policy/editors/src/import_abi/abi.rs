@@ -20,14 +20,16 @@ pub(super) fn interface(json: Value) -> Result<Interface, String> {
             Value::String(text) if text.trim_start().starts_with("function ") => {
                 from_text(&text).map_err(|why| Skipped::new(&text, why))
             }
-            Value::Object(mut item) if item.get("type").is_none_or(|it| it == "function") => {
+            Value::Object(mut item) if item.get("type").is_none_or(|kind| kind == "function") => {
                 item.insert("type".to_owned(), "function".into());
                 // Outputs do not matter, and must not make a function unreadable.
                 item.insert("outputs".to_owned(), Value::Array(Vec::new()));
                 let name = item.get("name").and_then(Value::as_str).unwrap_or("?").to_owned();
                 let function = serde_json::from_str(&Value::Object(item).to_string());
                 let function = function.map_err(|error| format!("invalid ABI entry: {error}"));
-                function.and_then(|it| convert(&it)).map_err(|why| Skipped::new(&name, why))
+                function
+                    .and_then(|function| convert(&function))
+                    .map_err(|why| Skipped::new(&name, why))
             }
             _ => continue,
         };
@@ -44,10 +46,12 @@ pub(super) fn interface(json: Value) -> Result<Interface, String> {
 fn unwrap(mut json: Value) -> Result<Vec<Value>, String> {
     for _ in 0..MAX_WRAPPERS {
         json = match json {
-            Value::Array(mut items) => match items.first_mut().and_then(|it| it.get_mut("ABI")) {
-                Some(abi) => abi.take(),
-                None => return Ok(items),
-            },
+            Value::Array(mut items) => {
+                match items.first_mut().and_then(|first| first.get_mut("ABI")) {
+                    Some(abi) => abi.take(),
+                    None => return Ok(items),
+                }
+            }
             Value::Object(mut object) => {
                 ["abi", "result", "output"].iter().find_map(|key| object.remove(*key)).into()
             }

@@ -8,14 +8,13 @@ use quorate_policy::{
     chain::family_of_address,
 };
 
-use super::super::editor::{NewTable, string};
 use super::Target;
+use crate::render::{NewTable, string};
 
 /// An entry of `transfers` with `data`.
 #[derive(Debug)]
 pub(super) struct CallEntry {
-    /// The entry as TOML.
-    pub(super) text: String,
+    pub(super) table: NewTable,
     /// The paths of the target and the calldata.
     pub(super) paths: [String; 2],
 }
@@ -32,10 +31,13 @@ pub(super) fn entry(signature: &Signature, target: &Target) -> Result<Option<Cal
     // Even with empty calldata, a call of a target can pay it or run its code.
     let has_target =
         leaves.iter().any(|leaf| leaf.kind == "address" && is_named(leaf, &["target", "targets"]));
-    let Some(data) = calldata.first().filter(|_| is_executor || is_proxy || has_target) else {
-        return Ok(None);
+    let data = match calldata.first() {
+        Some(data) if is_executor || is_proxy || has_target => data,
+        _ => return Ok(None),
     };
-    let mut hooks = target.contracts.iter().filter_map(|it| family_of_address(it).contracts());
+
+    let mut hooks =
+        target.contracts.iter().filter_map(|contract| family_of_address(contract).contracts());
     if hooks.any(|hook| !hook.decodes_embedded_calls()) {
         return Err(format!("{data} may hold a call, which nodes do not decode on this chain"));
     }
@@ -71,13 +73,13 @@ pub(super) fn entry(signature: &Signature, target: &Target) -> Result<Option<Cal
         }
         _ => return Err(unknown),
     };
-    let entry = NewTable::default()
-        .with("to", string(to))
-        .with("asset", string("native"))
-        .with("amount", string(amount))
-        .with("data", string(data))
+
+    let table = NewTable::of("to", to)
+        .with_string("asset", "native")
+        .with_string("amount", amount)
+        .with_string("data", data)
         .with_optional("operation", operation.map(string));
-    Ok(Some(CallEntry { text: entry.inline(), paths: [to.to_owned(), data.clone()] }))
+    Ok(Some(CallEntry { table, paths: [to.to_owned(), data.clone()] }))
 }
 
 /// Returns whether an argument's name has one of these endings, in any case.

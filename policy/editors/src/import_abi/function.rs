@@ -13,9 +13,11 @@ pub(super) struct Interface {
 
 /// A function that gets no rule.
 #[derive(Debug)]
-pub(super) struct Skipped {
-    pub(super) name: String,
-    pub(super) reason: String,
+pub struct Skipped {
+    /// The function's name, in printable ASCII.
+    pub name: String,
+    /// The reason, in printable ASCII.
+    pub reason: String,
 }
 
 #[derive(Debug)]

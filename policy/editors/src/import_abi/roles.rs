@@ -2,8 +2,8 @@
 
 use quorate_policy::{calls::signature::Leaf, chain::Address};
 
-use super::super::listed;
 use super::function::{Function, Meaning, Unit};
+use crate::listed;
 
 const AMOUNT: [&str; 7] = ["amount", "amounts", "amt", "assets", "value", "values", "wad"];
 const RECIPIENT: [&str; 12] = [
@@ -47,7 +47,7 @@ const INFLOW: [&str; 5] = ["borrow", "claim", "redeem", "unstake", "withdraw"];
 const REMOTE: [&str; 5] = ["dest", "destination", "dst", "target", "to"];
 const NETWORK: [&str; 4] = ["chain", "domain", "eid", "network"];
 
-/// One entry of a rule's `transfers`.
+/// A guess at one entry of a rule's `transfers`.
 #[derive(Debug)]
 pub(super) struct Roles {
     /// `None` for the called contract.
@@ -56,6 +56,8 @@ pub(super) struct Roles {
     pub(super) amount: Option<String>,
     pub(super) unit: Unit,
     pub(super) network: Option<String>,
+    /// How the unit was chosen.
+    pub(super) grounds: &'static str,
 }
 
 /// An argument with the lower-case words of its name and label.
@@ -66,7 +68,20 @@ struct Candidate<'f> {
     meaning: Option<&'f Meaning>,
 }
 
-impl Candidate<'_> {
+impl<'f> Candidate<'f> {
+    fn new(function: &'f Function, leaf: Leaf) -> Self {
+        let annotation = function.annotations.get(&leaf.path);
+        let mut label = annotation.map(|stated| words(&stated.label)).unwrap_or_default();
+        // In a label such as "Amount to send", the word "to" is no recipient.
+        if label.len() > 1 {
+            label.retain(|word| !matches!(word.as_str(), "for" | "to"));
+        }
+
+        let mut words = words(leaf.path.rsplit('.').next().unwrap_or_default());
+        words.extend(label);
+        Self { leaf, words, meaning: annotation.map(|stated| &stated.meaning) }
+    }
+
     fn has(&self, words: &[&str]) -> bool {
         self.words.iter().any(|word| words.contains(&word.as_str()))
     }
@@ -108,7 +123,8 @@ impl Candidate<'_> {
 
 /// Splits a name or label into lower-case words.
 fn words(text: &str) -> Vec<String> {
-    let (mut spaced, mut was_lower) = (String::new(), false);
+    let mut spaced = String::new();
+    let mut was_lower = false;
     for c in text.chars() {
         if was_lower && c.is_ascii_uppercase() {
             spaced.push(' ');
@@ -125,46 +141,36 @@ fn only<'c, 'f>(
     role: &str,
     fits: impl Fn(&Candidate<'f>) -> bool,
 ) -> Result<Option<&'c Candidate<'f>>, String> {
-    let fitting = Vec::from_iter(all.iter().filter(|it| fits(it)));
+    let fitting = Vec::from_iter(all.iter().filter(|candidate| fits(candidate)));
     if fitting.len() > 1 {
-        let paths = listed(fitting.iter().map(|it| &it.leaf.path));
+        let paths = listed(fitting.iter().map(|candidate| &candidate.leaf.path));
         return Err(format!("several arguments could be the {role}: {paths}"));
     }
     Ok(fitting.first().copied())
 }
 
-/// Guesses the roles, and says on what grounds. The error says why there is no guess. `token` is
-/// for an amount whose token the function does not name.
-pub(super) fn guess(
-    function: &Function,
-    token: Option<Address>,
-) -> Result<(Roles, String), String> {
-    let candidate = |leaf: Leaf| {
-        let annotation = function.annotations.get(&leaf.path);
-        let mut words = words(leaf.path.rsplit('.').next().unwrap_or_default());
-        // In a label such as "Amount to send", the word "to" is no recipient.
-        let label = annotation.map(|it| self::words(&it.label)).unwrap_or_default();
-        let is_phrase = label.len() > 1;
-        let is_preposition = |word: &str| is_phrase && matches!(word, "for" | "to");
-        words.extend(label.into_iter().filter(|word| !is_preposition(word)));
-        Candidate { leaf, words, meaning: annotation.map(|it| &it.meaning) }
-    };
-    let all = Vec::from_iter(function.signature.leaves().into_iter().map(candidate));
-
+/// Guesses the roles. The error says why there is no guess. `token` is for an amount whose token the
+/// function does not name.
+pub(super) fn guess(function: &Function, token: Option<Address>) -> Result<Roles, String> {
+    let leaves = function.signature.leaves();
+    let all = Vec::from_iter(leaves.into_iter().map(|leaf| Candidate::new(function, leaf)));
     let name = words(function.signature.name());
-    let is_named = |words: &[&str]| name.iter().any(|it| words.contains(&it.as_str()));
+    let is_named = |words: &[&str]| name.iter().any(|word| words.contains(&word.as_str()));
     let is_inflow = is_named(&INFLOW);
+
     // A withdrawal or loan on behalf of an account is charged to it, and does not pay it.
-    let is_payer = |it: &Candidate<'_>| is_inflow && it.has(&["behalf"]);
-    let recipient = only(&all, "recipient", |it| it.is_recipient() && !is_payer(it))?;
-    let holder = only(&all, "recipient", |it| it.is_holder() && !is_inflow).ok().flatten();
-    let recipient = recipient.or(holder);
+    let mut recipient = only(&all, "recipient", |candidate| {
+        candidate.is_recipient() && !(is_inflow && candidate.has(&["behalf"]))
+    })?;
+    if recipient.is_none() && !is_inflow {
+        recipient = only(&all, "recipient", Candidate::is_holder).unwrap_or_default();
+    }
     let mut amount = only(&all, "amount", Candidate::is_amount)?;
     if recipient.is_none() && is_inflow {
         return Err("by its name it pays the caller".to_owned());
     }
 
-    let has_one_recipient = recipient.is_some_and(|it| !it.leaf.is_in_array);
+    let has_one_recipient = recipient.is_some_and(|found| !found.leaf.is_in_array);
     let (unit, grounds) = match amount {
         Some(Candidate { meaning: Some(Meaning::Amount(Some(unit))), .. }) => {
             (unit.clone(), "the descriptor gives the token")
@@ -200,17 +206,13 @@ pub(super) fn guess(
         None => return Err("no argument is named like an amount that the wallet pays".to_owned()),
     };
 
-    let path = |it: &Candidate<'_>| it.leaf.path.clone();
-    let network = only(&all, "network", Candidate::is_network)?.filter(|_| recipient.is_some());
-    let roles = Roles {
+    let network = only(&all, "network", Candidate::is_network)?;
+    let path = |found: &Candidate<'_>| found.leaf.path.clone();
+    Ok(Roles {
         recipient: recipient.map(path),
         amount: amount.map(path),
         unit,
-        network: network.map(path),
-    };
-
-    let review = format!(
-        "transfers is guessed from names ({grounds}); check it against the contract's source"
-    );
-    Ok((roles, review))
+        network: if recipient.is_some() { network.map(path) } else { None },
+        grounds,
+    })
 }

@@ -1,22 +1,24 @@
 //! Writes the rule for one function.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::{
-    calls::{embedded::may_be_calldata, signature::Signature},
+    calls::{
+        embedded::may_be_calldata,
+        signature::{Leaf, Signature},
+    },
     chain::{Asset, Kind, all_kinds, kind_class, token_at},
 };
 
-use super::super::{
-    editor::{NewTable, array, string, strings},
-    listed,
-};
 use super::{
-    Target, embedded,
+    AbiImport, Target, embedded,
     function::{Function, Unit},
     roles::{self, Roles},
 };
-use crate::args::import_abi::ImportAbiArgs;
+use crate::{
+    listed,
+    render::{NewTable, array, string, strings},
+};
 
 /// The length of a rule's id before a suffix makes it unique.
 const MAX_STEM: usize = 52;
@@ -25,13 +27,15 @@ const EMBEDDED_CALL_REVIEW: &str = "transfers describes an embedded call, which 
 
 /// A rule as TOML, with the points that a person must check.
 #[derive(Debug)]
-pub(super) struct DraftRule {
-    pub(super) id: String,
-    pub(super) signature: Signature,
+pub struct DraftRule {
+    /// The rule's id.
+    pub id: String,
+    /// The function that it allows.
+    pub signature: Signature,
     /// Its `key = value` lines.
     pub(super) pairs: Vec<String>,
-    /// Printable ASCII.
-    pub(super) review: Vec<String>,
+    /// The points to check, in printable ASCII.
+    pub review: Vec<String>,
     /// The kinds of transfer that the wallet needs for it.
     pub(super) kinds: Vec<Kind>,
 }
@@ -42,22 +46,30 @@ impl DraftRule {
     pub(super) fn new(
         function: &Function,
         target: &Target,
-        args: &ImportAbiArgs,
+        choices: &AbiImport,
         ids: &mut BTreeSet<String>,
     ) -> Result<Self, String> {
         let signature = function.signature.clone();
         let call = embedded::entry(&signature, target)?;
-        let (roles, first) = match roles::guess(function, args.token) {
-            _ if call.is_some() => (None, EMBEDDED_CALL_REVIEW.to_owned()),
-            Ok((roles, grounds)) => (Some(roles), grounds),
-            Err(why) => (
-                None,
-                format!(
+        let mut review = Vec::new();
+        let mut roles = None;
+        if call.is_some() {
+            review.push(EMBEDDED_CALL_REVIEW.to_owned());
+        } else {
+            match roles::guess(function, choices.token) {
+                Ok(guessed) => {
+                    review.push(format!(
+                        "transfers is guessed from names ({}); check it against the contract's source",
+                        guessed.grounds
+                    ));
+                    roles = Some(guessed);
+                }
+                Err(why) => review.push(format!(
                     "no transfers, because {why}; limits count only the coin sent with the call, so add transfers if it moves tokens"
-                ),
-            ),
-        };
-        let mut review = vec![first];
+                )),
+            }
+        }
+        let roles = roles.as_ref();
 
         // Bytes that nodes do not decode could hold a call, whatever their name.
         let decoded = call.as_ref().map_or(&[][..], |call| call.paths.as_slice());
@@ -73,45 +85,22 @@ impl DraftRule {
         }
 
         let is_checked = |path: &String| decoded.contains(path) || constraints.contains_key(path);
-        review.extend(unchecked_arguments(&signature, roles.as_ref(), is_checked));
-        let kinds = kinds(roles.as_ref(), target);
-        if function.is_payable && roles.as_ref().is_some_and(|it| it.unit != Unit::Native) {
+        review.extend(unchecked_arguments(&signature, roles, is_checked));
+        if function.is_payable && roles.is_some_and(|roles| roles.unit != Unit::Native) {
             review.push("coins sent with the call count as a contract_call to the contract, which must then be an allowed recipient".to_owned());
         }
         review.extend(function.omissions.iter().cloned());
 
-        let fields = constraints.iter().fold(NewTable::default(), |table, (path, all)| {
-            table.with(&string(path), strings(all))
-        });
-        let recipients = match &args.list {
-            Some(list) => NewTable::default().with("list", string(list)).inline(),
-            None => string("allowlist"),
-        };
-        let has_recipient = roles.as_ref().is_some_and(|roles| roles.recipient.is_some());
-        let contracts = match target.contracts.first() {
-            Some(only) if target.contracts.len() == 1 => string(only),
-            _ => strings(&target.contracts),
-        };
-        let matches = NewTable::default()
-            .with("wallet", string(&args.wallet))
-            .with("contract", contracts)
-            .with("function", string(&signature))
-            .with_optional("to", has_recipient.then_some(recipients))
-            .with_optional("fields", (!constraints.is_empty()).then(|| fields.inline()))
-            .with_optional(
-                "initiator",
-                (!args.initiators.is_empty()).then(|| strings(&args.initiators)),
-            );
-        let id = unique_id(&format!("{}-{}", args.wallet, signature.name()), ids);
+        let id = unique_id(&format!("{}-{}", choices.wallet, signature.name()), ids);
         let mut pairs = vec![
             format!("id = {}", string(&id)),
             format!("effect = {}", string("allow")),
-            format!("match = {}", matches.inline()),
+            format!("match = {}", match_table(&signature, target, choices, roles, &constraints)),
         ];
-        if let Some(entry) = call.map(|call| call.text).or_else(|| roles.as_ref().map(transfer)) {
+        if let Some(entry) = call.map(|call| call.table).or_else(|| roles.map(transfer)) {
             pairs.push(format!("transfers = {}", array([entry])));
         }
-        Ok(Self { id, signature, pairs, review, kinds })
+        Ok(Self { id, signature, pairs, review, kinds: kinds(roles, target) })
     }
 
     /// Returns the lines below `[[rule]]`: the reviews as comments, then the keys.
@@ -119,6 +108,41 @@ impl DraftRule {
         let comments = self.review.iter().map(|text| format!("# REVIEW: {text}"));
         comments.chain(self.pairs.iter().cloned()).collect()
     }
+}
+
+/// Renders the rule's `match`. `constraints` has the allowed values of arguments, by their paths.
+fn match_table(
+    signature: &Signature,
+    target: &Target,
+    choices: &AbiImport,
+    roles: Option<&Roles>,
+    constraints: &BTreeMap<String, Vec<String>>,
+) -> NewTable {
+    let contracts = match target.contracts.first() {
+        Some(only) if target.contracts.len() == 1 => string(only),
+        _ => strings(&target.contracts),
+    };
+    let mut table = NewTable::of("wallet", &choices.wallet)
+        .with("contract", contracts)
+        .with_string("function", signature);
+
+    if roles.is_some_and(|roles| roles.recipient.is_some()) {
+        table = match &choices.list {
+            Some(list) => table.with("to", NewTable::of("list", list)),
+            None => table.with_string("to", "allowlist"),
+        };
+    }
+    if !constraints.is_empty() {
+        let mut fields = NewTable::default();
+        for (path, values) in constraints {
+            fields = fields.with(&string(path), strings(values));
+        }
+        table = table.with("fields", fields);
+    }
+    if !choices.initiators.is_empty() {
+        table = table.with("initiator", strings(&choices.initiators));
+    }
+    table
 }
 
 fn unique_id(name: &str, ids: &mut BTreeSet<String>) -> String {
@@ -134,21 +158,19 @@ fn unique_id(name: &str, ids: &mut BTreeSet<String>) -> String {
 }
 
 /// Renders an entry of `transfers`.
-fn transfer(Roles { recipient, amount, unit, network }: &Roles) -> String {
+fn transfer(Roles { recipient, amount, unit, network, .. }: &Roles) -> NewTable {
     let (key, asset) = match unit {
         Unit::Argument(path) => ("token", path.clone()),
         Unit::Contract => ("token", "@contract".to_owned()),
         Unit::Native => ("asset", Asset::Native.to_string()),
         Unit::Token(token) => {
-            ("asset", token_at(*token).map(|it| it.to_string()).unwrap_or_default())
+            ("asset", token_at(*token).map(|asset| asset.to_string()).unwrap_or_default())
         }
     };
-    NewTable::default()
-        .with("to", string(recipient.as_deref().unwrap_or("@contract")))
-        .with(key, string(asset))
-        .with("amount", string(amount.as_deref().unwrap_or("@value")))
+    NewTable::of("to", recipient.as_deref().unwrap_or("@contract"))
+        .with_string(key, asset)
+        .with_string("amount", amount.as_deref().unwrap_or("@value"))
         .with_optional("network", network.as_ref().map(string))
-        .inline()
 }
 
 /// Names the arguments that can redirect funds and that the rule leaves open.
@@ -157,22 +179,32 @@ fn unchecked_arguments(
     roles: Option<&Roles>,
     is_checked: impl Fn(&String) -> bool,
 ) -> Option<String> {
-    let token =
-        roles.and_then(|it| if let Unit::Argument(path) = &it.unit { Some(path) } else { None });
-    let assigned = [roles.and_then(|it| it.recipient.as_ref()), token];
-    let network = roles.and_then(|it| it.network.as_ref());
-    let open = signature.leaves().into_iter().filter(|leaf| {
-        let name = leaf.path.to_ascii_lowercase();
-        (matches!(leaf.kind.as_str(), "address" | "bytes" | "bytes20" | "bytes32" | "string")
-            || ["chain", "receiver", "recipient"].iter().any(|word| name.contains(word))
-            || network == Some(&leaf.path))
-            && !assigned.contains(&Some(&leaf.path))
-            && !is_checked(&leaf.path)
-    });
-    let open = Vec::from_iter(open.map(|leaf| leaf.path));
-    (!open.is_empty()).then(|| {
-        format!("any value is allowed for {}; restrict what matters in match.fields", listed(open))
-    })
+    let recipient = roles.and_then(|roles| roles.recipient.as_ref());
+    let network = roles.and_then(|roles| roles.network.as_ref());
+    let token = match roles {
+        Some(Roles { unit: Unit::Argument(path), .. }) => Some(path),
+        _ => None,
+    };
+
+    let mut open = Vec::new();
+    for Leaf { path, kind, .. } in signature.leaves() {
+        let name = path.to_ascii_lowercase();
+        let can_redirect =
+            matches!(kind.as_str(), "address" | "bytes" | "bytes20" | "bytes32" | "string")
+                || ["chain", "receiver", "recipient"].iter().any(|word| name.contains(word))
+                || network == Some(&path);
+        let has_role = recipient == Some(&path) || token == Some(&path);
+        if can_redirect && !has_role && !is_checked(&path) {
+            open.push(path);
+        }
+    }
+    if open.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "any value is allowed for {}; restrict what matters in match.fields",
+        listed(open)
+    ))
 }
 
 /// Returns `contract_call`, which every defined function needs, and the kind of its transfers.

@@ -1,11 +1,13 @@
-//! The default `max_fee` of a new wallet.
+//! The `max_fee` of a new wallet.
 
 use quorate_policy::{
     amount::Amount,
-    chain::{Chain, implementation},
+    chain::{Asset, Chain, implementation},
+    document::units::{Units, written::WrittenAmount},
 };
 
-use super::coin::DEVELOPMENT_COIN;
+use super::coin::{DEVELOPMENT_CHAIN, DEVELOPMENT_COIN};
+use crate::{EditError, spending};
 
 /// The default of each family that has one coin, in base units.
 const FAMILY_DEFAULTS: [(&str, u64); 3] =
@@ -27,17 +29,33 @@ const EVM_DEFAULTS: [(u64, &[&str]); 7] = [
     (500, &["CRO"]),
 ];
 
+/// Returns the chosen fee, or else the chain's default, as the policy writes it.
+pub(super) fn choose(
+    units: &Units<'_>,
+    chain: Chain,
+    chosen: Option<&WrittenAmount>,
+) -> Result<String, EditError> {
+    if let Some(written) = chosen {
+        spending::resolve(units, "--max-fee", written, Asset::Native)?;
+        return Ok(written.to_string());
+    }
+    let default = default_for(chain).ok_or_else(|| {
+        EditError::usage(format_args!("--max-fee is required on {chain}"))
+            .hint("pass about ten times the usual fee of a token transfer on that chain")
+    })?;
+    Ok(spending::coin_amount(units, default))
+}
+
 /// Returns a fee that pays a token transfer at ten times its usual price, if the chain is known.
-pub(super) fn default_for(chain: Chain) -> Option<Amount> {
+fn default_for(chain: Chain) -> Option<Amount> {
     let family = implementation(chain.family());
     let prefix = family.info().prefix;
     if let Some((_, fee)) = FAMILY_DEFAULTS.iter().find(|(name, _)| *name == prefix) {
         return Some(Amount::from_u64(*fee));
     }
 
-    let (development_chain, development_coin) = DEVELOPMENT_COIN;
-    let is_development = chain.to_string() == development_chain;
-    let coin = if is_development { development_coin } else { family.coin_symbol(chain) };
+    let coin =
+        if chain == DEVELOPMENT_CHAIN { DEVELOPMENT_COIN } else { family.coin_symbol(chain) };
     let (hundredths, _) = EVM_DEFAULTS.iter().find(|(_, coins)| coins.contains(&coin))?;
     hundredths.checked_mul(HUNDREDTH).map(Amount::from_u64)
 }

@@ -23,15 +23,18 @@ use crate::{
 const SIGNER_LINES: [&str; 5] = ["person: ", "credential: ", "nonce: ", "issued: ", "expires: "];
 
 /// The text that is signed, line by line.
-#[must_use]
 pub(super) fn lines(statement: &Statement) -> Vec<String> {
     let text = statement.render();
     String::from_utf8_lossy(&text).lines().map(str::to_owned).collect()
 }
 
+/// Numbers lines, so that two people can compare them by phone.
+pub(super) fn numbered(lines: &[String]) -> impl Iterator<Item = String> {
+    (1_u32..).zip(lines).map(|(number, line)| format!("{number:>4}  {line}"))
+}
+
 /// The signed text without the signer's lines: the part that all statements share.
-#[must_use]
-pub(super) fn body(matter: &KeyOperation, cluster: &str) -> Vec<String> {
+pub(super) fn body(operation: &KeyOperation, cluster: &str) -> Vec<String> {
     let nobody = StatementHeader {
         cluster: cluster.to_owned(),
         person: String::new(),
@@ -40,54 +43,60 @@ pub(super) fn body(matter: &KeyOperation, cluster: &str) -> Vec<String> {
         issued_ms: 0,
         expires_ms: 0,
     };
-    let mut lines = lines(&matter.clone().statement(nobody));
+    let mut lines = lines(&operation.clone().statement(nobody));
     lines.retain(|line| !SIGNER_LINES.iter().any(|key| line.starts_with(key)));
     lines
 }
 
 /// Lists what the summary of a refresh omits: its id, and every key with its sharing and attempts.
 /// Returns `None` for any other operation.
-#[must_use]
-pub(super) fn refresh_details(matter: &KeyOperation) -> Option<Vec<String>> {
-    let KeyOperation::Reshare(plan) = matter else {
+pub(super) fn refresh_details(operation: &KeyOperation) -> Option<Vec<String>> {
+    let KeyOperation::Reshare(plan) = operation else {
         return None;
     };
-    let keys = plan.keys.iter().map(|one| {
+    if !plan.is_refresh() {
+        return None;
+    }
+
+    let mut lines = vec![format!("key operation {}", hex::encode(plan.request))];
+    lines.extend(plan.keys.iter().map(|planned| {
         format!(
             "key {} ({}, {:.16}): epoch {}, sharing {:.16}, attempts {} to {}",
-            printable(&one.key.name),
-            printable(&one.key.scheme),
-            hex::encode(one.key.key),
-            one.key.epoch,
-            hex::encode(one.key.sharing),
-            one.first,
-            one.last
+            printable(&planned.key.name),
+            printable(&planned.key.scheme),
+            hex::encode(planned.key.key),
+            planned.key.epoch,
+            hex::encode(planned.key.sharing),
+            planned.first,
+            planned.last
         )
-    });
-    let id = format!("key operation {}", hex::encode(plan.request));
-    plan.is_refresh().then(|| std::iter::once(id).chain(keys).collect())
+    }));
+    Some(lines)
 }
 
 /// Checks that the order's node indexes mean the same nodes as in the local cluster file.
 ///
 /// # Errors
 /// [`Exit::Security`] if they do not.
-pub(super) fn check_node_indexes(matter: &KeyOperation, cluster: &ClusterFile) -> Result<(), Fail> {
-    let KeyOperation::Reshare(plan) = matter else {
+pub(super) fn check_node_indexes(
+    operation: &KeyOperation,
+    cluster: &ClusterFile,
+) -> Result<(), Fail> {
+    let KeyOperation::Reshare(plan) = operation else {
         return Ok(());
     };
-    for seat in plan.holders.iter().chain(&plan.members) {
-        let known = cluster.nodes.iter().find(|node| node.index == seat.node);
+    for member in plan.holders.iter().chain(&plan.members) {
+        let known = cluster.nodes.iter().find(|node| node.index == member.node);
         let known = known.and_then(|node| IdentityPublic::from_bytes(&node.identity).ok());
-        if known.is_some_and(|known| *known.node_id().as_bytes() == seat.id) {
+        if known.is_some_and(|known| *known.node_id().as_bytes() == member.id) {
             continue;
         }
         return Err(Fail::new(
             Exit::Security,
             format_args!(
                 "the order lists {} as node {}, but the local cluster file does not",
-                hex::encode(seat.id),
-                seat.node
+                hex::encode(member.id),
+                member.node
             ),
         )
         .hint("do not sign; find out whether cluster.toml on this machine is out of date or the order is forged"));
@@ -96,7 +105,6 @@ pub(super) fn check_node_indexes(matter: &KeyOperation, cluster: &ClusterFile) -
 }
 
 /// Returns whether two orders are equal apart from the request id, which is new in each draft.
-#[must_use]
 pub(super) fn equal_except_request_id(one: &KeyOperation, other: &KeyOperation) -> bool {
     // A reshare's request id also selects whether bans are lifted.
     if let (KeyOperation::Reshare(one), KeyOperation::Reshare(other)) = (one, other)
@@ -108,37 +116,38 @@ pub(super) fn equal_except_request_id(one: &KeyOperation, other: &KeyOperation) 
     let mut one = one.clone();
     let request = other.request();
     match &mut one {
-        KeyOperation::Export(it) => it.request = request,
-        KeyOperation::Reshare(it) => it.request = request,
-        KeyOperation::Retire(it) => it.request = request,
+        KeyOperation::Export(export) => export.request = request,
+        KeyOperation::Reshare(plan) => plan.request = request,
+        KeyOperation::Retire(retirement) => retirement.request = request,
     }
     one == *other
 }
 
 /// An order's fields as JSON.
-#[must_use]
-pub(super) fn object(matter: &KeyOperation) -> Value {
-    match matter {
-        KeyOperation::Export(it) => json!({
-            "keys": [key(&it.key)], "recipient": hex::encode(it.recipient), "reason": it.reason,
+pub(super) fn object(operation: &KeyOperation) -> Value {
+    match operation {
+        KeyOperation::Export(export) => json!({
+            "keys": [key(&export.key)], "recipient": hex::encode(export.recipient), "reason": export.reason,
         }),
-        KeyOperation::Retire(it) => json!({"keys": [key(&it.key)], "reason": it.reason}),
+        KeyOperation::Retire(retirement) => {
+            json!({"keys": [key(&retirement.key)], "reason": retirement.reason})
+        }
         KeyOperation::Reshare(plan) => {
             let keys: Vec<Value> = plan
                 .keys
                 .iter()
-                .map(|one| {
-                    let mut object = key(&one.key);
+                .map(|planned| {
+                    let mut object = key(&planned.key);
                     if let Value::Object(fields) = &mut object {
-                        fields.insert("first_attempt".to_owned(), one.first.into());
-                        fields.insert("last_attempt".to_owned(), one.last.into());
+                        fields.insert("first_attempt".to_owned(), planned.first.into());
+                        fields.insert("last_attempt".to_owned(), planned.last.into());
                     }
                     object
                 })
                 .collect();
             json!({
-                "keys": keys, "holders": seats(&plan.holders), "threshold": plan.threshold,
-                "dealers": plan.dealers, "members": seats(&plan.members),
+                "keys": keys, "holders": members(&plan.holders), "threshold": plan.threshold,
+                "dealers": plan.dealers, "members": members(&plan.members),
                 "new_threshold": plan.new_threshold, "fresh_pairs": plan.pair_setups != PairSetups::Kept,
                 "pair_setups": plan.pair_setups.as_str(),
             })
@@ -153,11 +162,7 @@ fn key(key: &KeyRef) -> Value {
     })
 }
 
-fn seats(seats: &[CommitteeMember]) -> Vec<Value> {
-    seats
-        .iter()
-        .map(
-            |seat| json!({"index": seat.index, "node": seat.node, "node_id": hex::encode(seat.id)}),
-        )
-        .collect()
+fn members(members: &[CommitteeMember]) -> Vec<Value> {
+    let object = |member: &CommitteeMember| json!({"index": member.index, "node": member.node, "node_id": hex::encode(member.id)});
+    members.iter().map(object).collect()
 }

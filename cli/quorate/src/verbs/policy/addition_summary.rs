@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_policy::document::address_book::entry::AddressListEntry;
-use quorate_policy::document::address_book::record::Addition;
+use quorate_policy::document::address_book::{entry::AddressListEntry, record::Addition};
 use sha2::{Digest as _, Sha256};
 
 /// The maximum number of entries that a signer is shown one by one.
@@ -19,6 +18,7 @@ pub(in crate::verbs) fn of(Addition { entries, .. }: &Addition) -> Option<Vec<St
     if entries.len() <= MAX_LISTED {
         return None;
     }
+
     let mut groups = BTreeMap::<String, usize>::new();
     for AddressListEntry { recipient, assets, .. } in entries {
         let assets = Vec::from_iter(assets.iter().map(ToString::to_string)).join(", ");
@@ -28,11 +28,15 @@ pub(in crate::verbs) fn of(Addition { entries, .. }: &Addition) -> Option<Vec<St
     let counted = groups.iter().take(MAX_GROUPS);
     let mut lines = Vec::from_iter(counted.map(|(group, count)| format!("{count} {group}")));
     let others: usize = groups.values().skip(MAX_GROUPS).sum();
-    lines.extend((others > 0).then(|| format!("{others} on other chains or for other assets")));
+    if others > 0 {
+        lines.push(format!("{others} on other chains or for other assets"));
+    }
+
     let memos = entries.iter().filter(|entry| entry.recipient.tag.is_some()).count();
     lines.push(format!("{memos} with a memo"));
     lines.extend(entries.first().map(|entry| format!("first: {entry}")));
     lines.extend(entries.last().map(|entry| format!("last: {entry}")));
+
     let mut texts = Vec::from_iter(entries.iter().map(|entry| format!("{entry}\n")));
     texts.sort_unstable();
     lines.push(format!("digest {}", hex::encode(Sha256::digest(texts.concat()))));

@@ -38,13 +38,13 @@ pub(in crate::verbs) async fn run(
     command: &BlocklistCommand,
 ) -> Result<Reply, Fail> {
     match command {
-        BlocklistCommand::Import(it) => import(context, &it.args).await,
+        BlocklistCommand::Import(with_state) => import(context, &with_state.args).await,
         BlocklistCommand::List(args) => {
             let all = context.connect("client").await?.restrictions().await?;
             let Some(name) = &args.name else {
                 return Ok(list(&all));
             };
-            let addresses = addresses(known(&all, name)?);
+            let addresses = addresses(&known(&all, name)?);
             let lines: Vec<String> = addresses.iter().map(Address::to_string).collect();
             let json = json!({"name": name.as_str(), "addresses": lines});
             Ok(Reply::new(lines.join("\n"), json))
@@ -58,34 +58,38 @@ pub(in crate::verbs) async fn run(
 }
 
 fn parts<'a>(all: &'a [Listed], name: &RuleId) -> Vec<&'a Listed> {
-    let is_part = |one: &&Listed| one.restriction.block_list().is_some_and(|it| it.name == *name);
+    let is_part =
+        |part: &&Listed| part.restriction.block_list().is_some_and(|list| list.name == *name);
     all.iter().filter(is_part).collect()
 }
 
 fn known<'a>(all: &'a [Listed], name: &RuleId) -> Result<Vec<&'a Listed>, Fail> {
-    let parts = Some(parts(all, name)).filter(|parts| !parts.is_empty());
-    parts.ok_or_else(|| {
-        Fail::invalid(format_args!("no block list {name} is in force"))
-            .hint("`quorate policy blocklist list` shows the active lists")
-    })
+    let parts = parts(all, name);
+    if parts.is_empty() {
+        return Err(Fail::invalid(format_args!("no block list {name} is in force"))
+            .hint("`quorate policy blocklist list` shows the active lists"));
+    }
+    Ok(parts)
 }
 
-fn addresses(parts: Vec<&Listed>) -> BTreeSet<Address> {
-    let lists = parts.into_iter().filter_map(|it| it.restriction.block_list());
-    lists.flat_map(|it| it.addresses.iter().copied()).collect()
+fn addresses(parts: &[&Listed]) -> BTreeSet<Address> {
+    let lists = parts.iter().filter_map(|part| part.restriction.block_list());
+    lists.flat_map(|list| list.addresses.iter().copied()).collect()
 }
 
 /// One row for each list, source and date.
 fn list(all: &[Listed]) -> Reply {
     let mut rows: BTreeMap<(&RuleId, &str, &str), (usize, Vec<String>)> = BTreeMap::new();
-    for it in all.iter().map(|one| &one.restriction) {
-        if let Some(BlockList { name, source, date, addresses, .. }) = it.block_list() {
+    for Listed { restriction, .. } in all {
+        if let Some(BlockList { name, source, date, addresses, .. }) = restriction.block_list() {
             let (count, records) = rows.entry((name, date, source)).or_default();
             *count = count.saturating_add(addresses.len());
-            records.push(it.record.to_string());
+            records.push(restriction.record.to_string());
         }
     }
-    let (mut human, mut objects) = (String::new(), Vec::new());
+
+    let mut human = String::new();
+    let mut objects = Vec::new();
     for ((name, date, source), (count, records)) in rows {
         human.push_str(&format!("{name}  {date}  {count} addresses from {source:?}\n"));
         objects.push(json!({
@@ -103,14 +107,16 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     report::check(&args.file, &found, args.skip_invalid)?;
     let session = PolicySession::for_order(context, &args.order).await?;
     let all = session.client.restrictions().await?;
+
     // Consider only this signer's entries: another signer's may be lifted independently.
     let signer = args.order.guardian.as_ref();
-    let guardian = signer.and_then(|name| session.policy.guardian(name.as_str()));
+    let guardian = signer.and_then(|name| session.policy.document.guardian(name.as_str()));
     let guardian = guardian.map(|guardian| &guardian.id);
     let own: Vec<Listed> =
-        all.into_iter().filter(|one| one.guardian.as_ref() == guardian).collect();
+        all.into_iter().filter(|listed| listed.guardian.as_ref() == guardian).collect();
     let before = parts(&own, &args.name);
-    let listed = addresses(before.clone());
+    let listed = addresses(&before);
+
     let new: Vec<Address> = found.addresses.difference(&listed).copied().collect();
     let texts =
         new.chunks(MAX_ADDRESSES).map(|part| session.write(&args.order, &measure(args, part)));
@@ -124,9 +130,11 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     texts.extend(before.into_iter().map(RestrictionDocument::again));
 
     let reply = session.order(context, &args.order, &texts).await?;
-    let (total, stay) = (found.addresses.len(), listed.difference(&found.addresses).count());
-    let (file, name) = (args.file.display(), &args.name);
-    let summary = format!("{file} has {total} addresses; {} are new on {name}", new.len());
+    let name = &args.name;
+    let total = found.addresses.len();
+    let stay = listed.difference(&found.addresses).count();
+    let summary =
+        format!("{} has {total} addresses; {} are new on {name}", args.file.display(), new.len());
     let mut reply = report::add_to(reply.line(&summary), &args.file, &found);
     if stay > 0 {
         reply = reply.line(&format!(
@@ -140,7 +148,7 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
 }
 
 fn measure(args: &ImportArgs, addresses: &[Address]) -> String {
-    let lines: String = addresses.iter().map(|one| format!("{one}\n")).collect();
+    let lines: String = addresses.iter().map(|address| format!("{address}\n")).collect();
     format!(
         "\n[blocklist]\nname = \"{}\"\nsource = {}\ndate = {}\naddresses = '''\n{lines}'''\n",
         args.name,
@@ -154,7 +162,7 @@ fn check_quota(own: &[Listed], texts: &[RestrictionDocument]) -> Result<(), Fail
     let new = texts.iter().map(|text| RestrictionStorage::of(&text.restriction, text.bytes.len()));
     let taken = own
         .iter()
-        .map(|one| one.takes)
+        .map(|listed| listed.takes)
         .chain(new)
         .fold(RestrictionStorage::default(), RestrictionStorage::and);
     taken.check().map_err(|error| {

@@ -29,9 +29,10 @@ pub(super) fn other_pending<'w>(
 /// The refusal of a loosening while another version is pending.
 pub(super) fn blocked_by(pending: &WaitingItem) -> Fail {
     let version = pending.version;
-    let end = match pending.missing.is_empty() {
-        true => format_utc(pending.effective_ms),
-        false => "the nodes certify it".to_owned(),
+    let end = if pending.missing.is_empty() {
+        format_utc(pending.effective_ms)
+    } else {
+        "the nodes certify it".to_owned()
     };
     let message = format!(
         "version {version} is pending until {end}; until then only a tightening is accepted, so nothing was signed"
@@ -48,13 +49,14 @@ pub(super) fn of(
     new: &Document,
     hash: &PolicyHash,
 ) -> Vec<String> {
-    let is_vetoed = |change: &WaitingItem| {
-        let list = ListId::parse(&change.list).ok();
-        old.zip(list).is_some_and(|(old, list)| vetoes_additions(old, new, &list))
+    let is_vetoed = |change: &WaitingItem| match (old, ListId::parse(&change.list)) {
+        (Some(old), Ok(list)) => vetoes_additions(old, new, &list),
+        _ => false,
     };
 
     let cancelled = |change: &WaitingItem| {
-        let (summary, id) = (printable(&change.summary), short_id(change));
+        let summary = printable(&change.summary);
+        let id = short_id(change);
         let waits =
             || format!("{summary}, which would take effect at {}", format_utc(change.effective_ms));
         match (change.kind.as_str(), is_collecting(change)) {
@@ -73,7 +75,9 @@ pub(super) fn of(
     let mut all: Vec<String> = others.filter_map(cancelled).collect();
     let more = all.len().saturating_sub(MAX_NAMED);
     all.truncate(MAX_NAMED);
-    all.extend((more > 0).then(|| format!("{more} more proposals and additions")));
+    if more > 0 {
+        all.push(format!("{more} more proposals and additions"));
+    }
     if waiting.is_derived || waiting.list.omitted > 0 || waiting.list.store_unavailable {
         all.push("any other proposal, and any waiting addition whose list it changes".to_owned());
     }

@@ -16,7 +16,7 @@ pub(super) fn lines(comparison: &Comparison) -> Vec<String> {
     if comparison.differences.is_empty() {
         return vec!["nothing changes but the version".to_owned()];
     }
-    let line = |one: &Difference| format!("{}: {one}", one.direction.as_str());
+    let line = |difference: &Difference| format!("{}: {difference}", difference.direction.as_str());
     let reasons = comparison.reasons.iter().map(|why| format!("why it loosens: {why}"));
     comparison.differences.iter().map(line).chain(reasons).collect()
 }
@@ -39,19 +39,18 @@ pub(super) fn needs(comparison: &Comparison, document: &Document) -> Result<Stri
 }
 
 pub(super) fn object(comparison: &Comparison) -> Value {
-    let difference = |one: &Difference| {
+    let differences = comparison.differences.iter().map(|difference| {
         json!({
-            "part": one.part, "name": one.name, "action": one.action.as_str(),
-            "direction": one.direction.as_str(), "text": one.to_string(),
+            "part": difference.part, "name": difference.name, "action": difference.action.as_str(),
+            "direction": difference.direction.as_str(), "text": difference.to_string(),
         })
-    };
-    let signers = |one: &Signers| {
-        let people: Vec<&str> = one.people.iter().map(AsRef::as_ref).collect();
-        json!({"group": one.group.as_str(), "min": one.min, "people": people})
-    };
+    });
+    let signers = comparison.signers.iter().map(|signers| {
+        let people: Vec<&str> = signers.people.iter().map(AsRef::as_ref).collect();
+        json!({"group": signers.group.as_str(), "min": signers.min, "people": people})
+    });
     json!({
         "change": comparison.change.to_string(), "reasons": comparison.reasons, "delay_ms": comparison.delay.as_ms(),
-        "differences": comparison.differences.iter().map(difference).collect::<Value>(),
-        "signers": comparison.signers.iter().map(signers).collect::<Value>(),
+        "differences": Value::from_iter(differences), "signers": Value::from_iter(signers),
     })
 }

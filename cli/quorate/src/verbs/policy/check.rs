@@ -23,7 +23,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use super::{ceilings, document_errors, founders, read};
+use super::{PolicyFile, ceilings, document_errors, founders};
 use crate::{
     args::lint::PolicyLintArgs,
     context::Context,
@@ -32,7 +32,7 @@ use crate::{
 };
 
 pub(in crate::verbs) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fail> {
-    let (bytes, document) = read(&args.document)?;
+    let PolicyFile { bytes, document } = PolicyFile::read(&args.document)?;
     let cluster = cluster_of(context, &document, &args.document)?;
 
     let nodes = cluster.as_ref().and_then(nodes);
@@ -49,7 +49,7 @@ pub(in crate::verbs) fn run(context: &Context, args: &PolicyLintArgs) -> Result<
     found.extend(lint_overlaps(&document));
     found.extend(lint_budgets(&document));
     found.extend(ceilings::lint(&document, &args.prices)?);
-    found.sort_by_key(|one| std::cmp::Reverse(one.level));
+    found.sort_by_key(|finding| std::cmp::Reverse(finding.level));
 
     let hash = PolicyHash::of(&bytes);
     let mut human = format!(
@@ -77,7 +77,7 @@ pub(in crate::verbs) fn run(context: &Context, args: &PolicyLintArgs) -> Result<
         "findings": found.iter().map(object).collect::<Vec<_>>(),
     });
 
-    let warned = found.iter().any(|one| one.level == Level::Warning);
+    let warned = found.iter().any(|finding| finding.level == Level::Warning);
     let exit = if args.strict && warned { Exit::CheckFailed } else { Exit::Done };
     Ok(Reply::new(human, json).exit(exit))
 }
@@ -117,16 +117,19 @@ pub(super) fn cluster_of(
 /// Refuses a first policy that substitutes a governor of the cluster file or a party of the
 /// founding file, if those are available.
 pub(super) fn first_policy(context: &Context, document: &Document) -> Result<(), Fail> {
-    let Some(cluster) = cluster(context, document).filter(|_| document.prev_hash().is_none())
-    else {
+    if document.prev_hash().is_some() {
+        return Ok(());
+    }
+    let Some(cluster) = cluster(context, document) else {
         return Ok(());
     };
-    let found = governor_mismatches(document, &cluster).into_iter();
-    let problems = Vec::from_iter(found.filter(|it| it.is_substitution()).map(|it| it.to_string()));
-    if problems.is_empty() {
+
+    let mut mismatches = governor_mismatches(document, &cluster);
+    mismatches.retain(|mismatch| mismatch.is_substitution());
+    if mismatches.is_empty() {
         return founders::check(context, document);
     }
-    let problems = problems.join("; ");
+    let problems = Vec::from_iter(mismatches.iter().map(ToString::to_string)).join("; ");
     Err(Fail::invalid(format_args!("the first policy contradicts the cluster file: {problems}")).hint(
         "do not sign this draft, and tell the other governors; give each first governor exactly their key from the cluster file, and change keys in a later version",
     ))

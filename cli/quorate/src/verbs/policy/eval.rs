@@ -15,29 +15,26 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
+use super::PolicyFile;
 use crate::{
     args::PolicyEvalArgs,
     bounded,
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
-    people,
+    verbs::proposal::read_statements,
 };
 
 pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEvalArgs) -> Result<Reply, Fail> {
-    let (bytes, document) = super::read(&args.document)?;
+    let PolicyFile { bytes, document } = PolicyFile::read(&args.document)?;
     let intent = SignedIntent::decode(&bounded::read(&args.intent, bounded::TRANSACTION_FILE)?)
-        .map_err(|e| Fail::invalid(format_args!("{}: {e}", args.intent.display())))?;
+        .map_err(|error| Fail::invalid(format_args!("{}: {error}", args.intent.display())))?;
 
     let (keys, restrictions) = inputs::collect(context, args, &document, intent.intent()).await?;
-    let records: Value = restrictions.iter().map(|it| it.record.to_string()).collect();
+    let records: Value =
+        restrictions.iter().map(|restriction| restriction.record.to_string()).collect();
     let document = with_restrictions(document, restrictions);
-
-    let approvals = args
-        .approvals
-        .iter()
-        .map(|path| people::read_statement(path))
-        .collect::<Result<Vec<_>, _>>()?;
+    let approvals = read_statements(&args.approvals)?;
 
     let now_ms = match &args.at {
         Some(text) => instant("--at", text)?,
@@ -94,7 +91,7 @@ fn with_outflow(reply: Reply, outflow: &Outflow) -> Reply {
 
 fn instant(name: &str, text: &str) -> Result<u64, Fail> {
     quorate_policy::time::instant::parse_instant(text)
-        .map_err(|e| Fail::invalid(format_args!("{name} {text}: {e}")))
+        .map_err(|error| Fail::invalid(format_args!("{name} {text}: {error}")))
 }
 
 fn verdict_reply(explanation: &Explanation) -> Reply {
@@ -127,25 +124,24 @@ fn verdict_reply(explanation: &Explanation) -> Reply {
 }
 
 fn lines(reasons: &[Reason]) -> String {
-    reasons.iter().map(|r| format!("  {r}\n")).collect()
+    reasons.iter().map(|reason| format!("  {reason}\n")).collect()
 }
 
-pub(super) fn groups(groups: &[Missing]) -> Vec<Value> {
-    groups
-        .iter()
-        .map(|g| {
-            let candidates: Vec<&str> = g.candidates.iter().map(AsRef::as_ref).collect();
-            json!({"group": g.group.as_str(), "rule": g.rule.as_str(), "min": g.min, "have": g.have, "candidates": candidates})
+pub(super) fn groups(groups: &[Missing]) -> Value {
+    let object = |missing: &Missing| {
+        let candidates: Vec<&str> = missing.candidates.iter().map(AsRef::as_ref).collect();
+        json!({
+            "group": missing.group.as_str(), "rule": missing.rule.as_str(), "min": missing.min,
+            "have": missing.have, "candidates": candidates,
         })
-        .collect()
+    };
+    groups.iter().map(object).collect()
 }
 
-pub(super) fn reasons(reasons: &[Reason]) -> Vec<Value> {
-    reasons
-        .iter()
-        .map(|r| {
-            let rule = r.rule.as_ref().map(AsRef::<str>::as_ref);
-            json!({"code": r.code.as_str(), "rule": rule, "message": r.message, "remedy": r.remedy})
-        })
-        .collect()
+pub(super) fn reasons(reasons: &[Reason]) -> Value {
+    let object = |reason: &Reason| {
+        let rule = reason.rule.as_ref().map(AsRef::<str>::as_ref);
+        json!({"code": reason.code.as_str(), "rule": rule, "message": reason.message, "remedy": reason.remedy})
+    };
+    reasons.iter().map(object).collect()
 }

@@ -88,7 +88,10 @@ fn mismatch(founder: &Founder<'_>, document: &Document, keys: &[NewKey]) -> Opti
     if role != founder.role {
         return Some(format!("{name} is {role} instead of {}", founder.role));
     }
-    uses().next().is_none().then(|| format!("{name} has another key"))
+    if uses().next().is_none() {
+        return Some(format!("{name} has another key"));
+    }
+    None
 }
 
 fn holder_of(key: &NewKey) -> &str {
@@ -103,7 +106,8 @@ fn role_of(document: &Document, name: &str) -> Option<&'static str> {
         None if document.people().keys().any(|id| id.as_str() == name) => Some(APPROVER),
         None if relayers(document).any(|relayer| relayer.id.as_str() == name) => Some(RELAYER),
         None if document.guardian(name).is_some() => Some(GUARDIAN),
-        None => document.active_defenders().any(|id| id == name).then_some(OBSERVER_OR_GATE),
+        None if document.active_defenders().any(|id| id == name) => Some(OBSERVER_OR_GATE),
+        None => None,
     }
 }
 
@@ -111,16 +115,18 @@ fn founders(file: &FoundingFile) -> Vec<Founder<'_>> {
     let mut founders = Vec::new();
     for host in file.founders() {
         for request in &host.requests {
-            let role = match (&request.party, host.fragment_of(request).map(|it| it.role)) {
+            let service = host.fragment_of(request).map(|fragment| fragment.role);
+            let role = match (&request.party, service) {
                 (Party::Governor(_) | Party::Approver(_), _) => APPROVER,
                 (_, Some(ServiceRole::Relayer)) => RELAYER,
                 (_, Some(ServiceRole::Observer)) => OBSERVER_OR_GATE,
                 (_, Some(ServiceRole::Watcher)) => GUARDIAN,
                 (_, Some(ServiceRole::Sweeper) | None) => BACKEND,
             };
-            let name = request.name.as_str();
-            let code = request.party.signing_key().map(CredentialKey::check_code);
-            founders.extend(code.map(|check_code| Founder { name, role, check_code }));
+            if let Some(key) = request.party.signing_key() {
+                let name = request.name.as_str();
+                founders.push(Founder { name, role, check_code: key.check_code() });
+            }
         }
         for top_up in host.fragments.iter().filter_map(|fragment| fragment.top_up.as_ref()) {
             let check_code = top_up.check_code();

@@ -42,10 +42,13 @@ pub(in crate::verbs) async fn wallets(context: &Context) -> Result<Reply, Fail> 
     let mut table = vec![texts(["WALLET", "CHAIN", "KEY", "PATH", "DEPOSITS", "MAIN ADDRESS"])];
     let mut wallets = Vec::new();
     for (id, wallet) in policy.wallets() {
-        let (chain, key_id) = (wallet.chain.to_string(), hex::encode(wallet.key_id));
+        let chain = wallet.chain.to_string();
+        let key_id = hex::encode(wallet.key_id);
         let path = DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?.to_string();
         let children = children_of(&policy, id).map(|range| range.to_string());
+
         let mut address = None;
+        let mut confirmed = None;
         if let (Some(funding), Some(listed)) = (&funding, &listed) {
             match WalletKey::find(funding, listed, wallet) {
                 Ok(key) => address = Some(key.main_address),
@@ -54,8 +57,8 @@ pub(in crate::verbs) async fn wallets(context: &Context) -> Result<Reply, Fail> 
                     exit = fail.exit;
                 }
             }
+            confirmed = Some(address.is_some());
         }
-        let confirmed = funding.is_some().then_some(address.is_some());
 
         let short_id = format!("{key_id:.16}");
         table.push(texts([
@@ -83,19 +86,23 @@ pub(in crate::verbs) async fn wallets(context: &Context) -> Result<Reply, Fail> 
 
 pub(in crate::verbs) async fn approvers(context: &Context) -> Result<Reply, Fail> {
     let policy = active_policy(&context.connect("client").await?).await?;
-    let people = policy
-        .people()
-        .values()
-        .map(|it| (it.id.as_str(), "approver", &it.groups, texts(it.credentials.keys())));
-    let machines =
-        policy.machines().values().map(|it| (it.id.as_str(), "machine", &it.groups, Vec::new()));
-
     let mut table = vec![texts(["NAME", "KIND", "GROUPS", "CREDENTIALS"])];
     let mut holders = Vec::new();
-    for (id, kind, groups, credentials) in people.chain(machines) {
-        let groups = texts(groups);
+    let mut add = |id: &str, kind: &str, groups: Vec<String>, credentials: Vec<String>| {
         table.push(texts([id, kind, &groups.join(","), &credentials.join(",")]));
         holders.push(json!({"id": id, "kind": kind, "groups": groups, "credentials": credentials}));
+    };
+
+    for person in policy.people().values() {
+        add(
+            person.id.as_str(),
+            "approver",
+            texts(&person.groups),
+            texts(person.credentials.keys()),
+        );
+    }
+    for machine in policy.machines().values() {
+        add(machine.id.as_str(), "machine", texts(&machine.groups), Vec::new());
     }
     Ok(Reply::new(aligned(&table, 0..0), json!({"version": policy.version(), "holders": holders})))
 }

@@ -8,17 +8,25 @@ use quorate_policy::{
     document::{Document, address_book::record::Addition},
     records::addresses::{self, WarningKind},
 };
-use quorate_proto::v1::AdditionReview;
 
-use super::sign::FETCH_TIMEOUT;
+use super::ask_briefly;
 use crate::output::printable;
 
 /// Maximum warnings that are shown one by one.
 const MAX_SHOWN: usize = 50;
 
-async fn ask_coordinator(client: Option<&Client>, addition: &Addition) -> Option<AdditionReview> {
-    let document = addition.render();
-    tokio::time::timeout(FETCH_TIMEOUT, client?.review_addition(&document)).await.ok()?.ok()
+/// The way in which an entry resembles another. Similar addresses sort first, so that similar labels
+/// cannot crowd them out.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Similarity {
+    Address,
+    Label,
+}
+
+impl Similarity {
+    fn of(warning_kind: &str) -> Self {
+        if warning_kind == WarningKind::SimilarLabel.as_str() { Self::Label } else { Self::Address }
+    }
 }
 
 /// Compares the entries with each other and with the policy on this machine, and asks the
@@ -28,34 +36,47 @@ pub(super) async fn warnings(
     addition: &Addition,
     policy: Option<&Document>,
 ) -> Vec<String> {
-    let reported = ask_coordinator(client, addition).await;
-    let remote = reported.iter().flat_map(|review| &review.warnings).filter_map(|it| {
-        let key = (it.kind == WarningKind::SimilarLabel.as_str(), usize::try_from(it.entry).ok()?);
-        Some((key, (Address::parse(&it.other_address).ok()?, printable(&it.other_label))))
-    });
+    let reported =
+        ask_briefly(async { client?.review_addition(&addition.render()).await.ok() }).await;
 
-    let known =
-        policy.into_iter().flat_map(Document::addresses).map(|it| (it.to, it.label.as_str()));
-    let local = addresses::warnings(&addition.entries, known).into_iter().map(|it| {
-        ((it.kind == WarningKind::SimilarLabel, it.index), (it.other_address, it.other_label))
-    });
-    // Similar addresses sort first, so that similar labels cannot crowd them out.
-    let found: BTreeMap<_, _> = remote.chain(local).collect();
+    // The other address and its label, by similarity and by the index of the entry.
+    let mut found = BTreeMap::new();
+    for warning in reported.iter().flat_map(|review| &review.warnings) {
+        if let Ok(index) = usize::try_from(warning.entry)
+            && let Ok(other) = Address::parse(&warning.other_address)
+        {
+            let label = printable(&warning.other_label);
+            found.insert((Similarity::of(&warning.kind), index), (other, label));
+        }
+    }
+    let known = policy.into_iter().flat_map(Document::addresses);
+    let known = known.map(|entry| (entry.to, entry.label.as_str()));
+    for warning in addresses::warnings(&addition.entries, known) {
+        let similarity = Similarity::of(warning.kind.as_str());
+        found.insert((similarity, warning.index), (warning.other_address, warning.other_label));
+    }
 
-    let describe =
-        |(&(is_label, index), (address, label)): (&(bool, usize), &(Address, String))| {
-            let new = addition.entries.get(index)?.recipient.address;
-            let how = if is_label { "has a label like that of" } else { "begins and ends like" };
-            let other = if label.is_empty() {
-                "which was paid before or is in the policy".to_owned()
-            } else {
-                format!("labelled {label:?}")
-            };
-            Some(format!("{new} {how} the different address {address}, {other}"))
+    let mut lines = Vec::new();
+    for ((similarity, index), (other, label)) in found.iter().take(MAX_SHOWN) {
+        let Some(entry) = addition.entries.get(*index) else { continue };
+        let how = match similarity {
+            Similarity::Address => "begins and ends like",
+            Similarity::Label => "has a label like that of",
         };
-    let mut lines: Vec<String> = found.iter().take(MAX_SHOWN).filter_map(describe).collect();
+        let which = if label.is_empty() {
+            "which was paid before or is in the policy".to_owned()
+        } else {
+            format!("labelled {label:?}")
+        };
+        lines.push(format!(
+            "{} {how} the different address {other}, {which}",
+            entry.recipient.address
+        ));
+    }
 
-    if found.len() > MAX_SHOWN || reported.as_ref().is_some_and(|it| it.omitted_warnings > 0) {
+    if found.len() > MAX_SHOWN
+        || reported.as_ref().is_some_and(|review| review.omitted_warnings > 0)
+    {
         lines
             .push("more entries resemble other entries; add fewer at a time to see all".to_owned());
     }

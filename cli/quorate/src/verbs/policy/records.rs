@@ -24,9 +24,11 @@ pub(super) async fn export(context: &Context, args: &PolicyExportArgs) -> Result
     let client = context.dial("operator", PAGE_TIMEOUT).await?;
     let records = client.records().await?;
     disk::write_new(&args.out, &records.encode_to_vec())?;
+
+    let count = records.records.len();
     let attestations =
-        records.testimonies.iter().filter_map(|it| GovernanceAttestation::decode(it).ok());
-    let (count, nodes) = (records.records.len(), attestations.filter(|it| !it.is_page()).count());
+        records.testimonies.iter().filter_map(|bytes| GovernanceAttestation::decode(bytes).ok());
+    let nodes = attestations.filter(|attestation| !attestation.is_page()).count();
     let mut human = format!(
         "wrote {}: {count} records, attested by {nodes} nodes\nIt contains no secret; export again after every change of the policy or the address book.",
         args.out.display()

@@ -5,16 +5,13 @@ use std::path::{Path, PathBuf};
 use quorate_client::{Client, restrictions::Listed};
 use quorate_node_cli::{clock::now_ms, interrupt};
 use quorate_policy::{
-    document::{
-        Document,
-        restriction::{FIRST_LINE, MAX_LABEL, Restriction},
-    },
+    document::restriction::{FIRST_LINE, MAX_LABEL, Restriction},
     statement::{SignedStatement, Statement},
     time::format_utc,
 };
 use serde_json::{Value, json};
 
-use super::{active, answers, document_errors};
+use super::{PolicyFile, document_errors, node_lines, node_objects};
 use crate::{
     args::defence::OrderArgs,
     bounded,
@@ -60,9 +57,7 @@ impl RestrictionDocument {
 /// A connection and the active policy.
 pub(super) struct PolicySession {
     pub(super) client: Client,
-    pub(super) policy: Document,
-    /// The exact text of that policy.
-    pub(super) text: Vec<u8>,
+    pub(super) policy: PolicyFile,
 }
 
 impl PolicySession {
@@ -88,18 +83,14 @@ impl PolicySession {
                 "to write it without the coordinator, add --state FILE: any version of the policy document, or a file from `quorate policy export`",
             ));
         };
-        let (why, file) = (printable(&fail.message), beside.display());
-        context.output.note(&format!("{why}; taking the policy's id from {file}"));
+        let why = printable(&fail.message);
+        context.output.note(&format!("{why}; taking the policy's id from {}", beside.display()));
         Self::of(client).await
     }
 
     async fn of(client: Client) -> Result<Self, Fail> {
-        let text = active(&client).await?.document.to_vec();
-        let policy = Document::parse(&text).map_err(|error| {
-            Fail::invalid(format_args!("failed to parse the active policy: {error}"))
-                .hint("use the build that the coordinator runs")
-        })?;
-        Ok(Self { client, policy, text })
+        let policy = PolicyFile::fetch(&client).await?;
+        Ok(Self { client, policy })
     }
 
     /// Builds the restriction for a measure, which is given as TOML.
@@ -110,22 +101,27 @@ impl PolicySession {
     ) -> Result<RestrictionDocument, Fail> {
         let mut text = format!(
             "{FIRST_LINE}\npolicy_id = \"{}\"\ncluster_id = \"{}\"\nissued = \"{}\"\n",
-            self.policy.policy_id(),
+            self.policy.document.policy_id(),
             self.client.cluster_id(),
             format_utc(now_ms()?)
         );
         // Sanitise rather than reject: a character in an alert's title must not block the
         // restriction.
-        if let Some(reason) = order.reason.as_deref().filter(|it| !it.is_empty()) {
+        if let Some(reason) = &order.reason
+            && !reason.is_empty()
+        {
             let plain = |c: char| if matches!(c, ' '..='~') { c } else { '?' };
             let reason: String = reason.chars().take(MAX_LABEL).map(plain).collect();
             text.push_str(&format!("reason = {}\n", quoted(&reason)));
         }
+
         let bytes = (text + measure).into_bytes();
         let restriction = Restriction::parse(&bytes).map_err(|error| {
-            let each = error.problems.iter();
-            let each = each.map(|problem| format!("{} {}", problem.path, problem.message));
-            Fail::invalid(each.collect::<Vec<_>>().join("\n").trim_start())
+            let lines = error
+                .problems
+                .iter()
+                .map(|problem| format!("{} {}", problem.path, problem.message));
+            Fail::invalid(Vec::from_iter(lines).join("\n").trim_start())
         })?;
         Ok(RestrictionDocument { bytes, restriction, is_resubmission: false })
     }
@@ -137,10 +133,10 @@ impl PolicySession {
         order: &OrderArgs,
         texts: &[RestrictionDocument],
     ) -> Result<Reply, Fail> {
-        let signer = order.guardian.as_ref().zip(order.key.as_deref());
-        let signer =
-            signer.map(|(name, key)| StatementKey::open(context, key).map(|key| (name, key)));
-        let signer = signer.transpose()?;
+        let signer = match (&order.guardian, &order.key) {
+            (Some(name), Some(key)) => Some((name, StatementKey::open(context, key)?)),
+            _ => None,
+        };
         let sign = |text: &RestrictionDocument| {
             let Some((name, key)) = &signer else {
                 return Ok(None);
@@ -155,13 +151,13 @@ impl PolicySession {
             return write_files(out, texts, sign);
         }
 
-        let (mut taken, mut failure) = (Submissions::default(), None);
+        let mut submitted = Submissions::default();
+        let mut failure = None;
         for text in texts {
-            let signed = sign(text)?;
-            let signed = signed.ok_or_else(|| {
+            let signed = sign(text)?.ok_or_else(|| {
                 Fail::new(Exit::Usage, "pass --person and --signing-key, or --out")
             })?;
-            if let Err(fail) = taken.add(&self.client, text, &[signed]).await {
+            if let Err(fail) = submitted.add(&self.client, text, &[signed]).await {
                 // The nodes that are connected must get every part, even if too many are not.
                 let may_continue = fail.exit == Exit::Unavailable;
                 failure = failure.or(Some(fail));
@@ -172,9 +168,9 @@ impl PolicySession {
         }
 
         let Some(fail) = failure else {
-            return Ok(taken.reply());
+            return Ok(submitted.reply());
         };
-        Err(match (taken.objects.len(), fail.exit) {
+        Err(match (submitted.objects.len(), fail.exit) {
             (0, Exit::Waiting) => fail.hint(
                 "write it with --out FILE, have each approver sign it with `quorate policy sign FILE`, then run `quorate policy activate FILE`",
             ),
@@ -203,16 +199,18 @@ impl Submissions {
     ) -> Result<(), Fail> {
         let added = client.restrict(&text.bytes, statements).await?;
         let Restriction { record, measure, .. } = &text.restriction;
-        let (lines, nodes) = answers(&added.nodes);
+        let lines = node_lines(&added.nodes);
+        let nodes = node_objects(&added.nodes);
         self.human.push_str(&format!("in force {measure}\nrecord   {record}\n{lines}"));
         self.objects.push(
             json!({"record": record.to_string(), "measure": measure.to_string(), "nodes": nodes}),
         );
-        let took = added.nodes.iter().filter(|node| node.failure.is_none());
-        let (took, needed) = (took.count(), usize::from(client.cluster().threshold));
-        if took < needed {
+
+        let accepted = added.nodes.iter().filter(|node| node.failure.is_none()).count();
+        let needed = usize::from(client.cluster().threshold);
+        if accepted < needed {
             self.human.push_str(&format!(
-                "only {took} of the {needed} nodes needed to replicate it have it, so the others may never receive it: order or import it again when they are back\n"
+                "only {accepted} of the {needed} nodes needed to replicate it have it, so the others may never receive it: order or import it again when they are back\n"
             ));
         }
         Ok(())
@@ -231,7 +229,8 @@ fn write_files(
 ) -> Result<Reply, Fail> {
     // A block list must not be partly written.
     let _whole = interrupt::defer()?;
-    let (mut human, mut objects) = (String::new(), Vec::new());
+    let mut human = String::new();
+    let mut objects = Vec::new();
     for (number, text) in (1_usize..).zip(texts) {
         let mut path = PathBuf::from(out);
         if number > 1 {
@@ -241,14 +240,14 @@ fn write_files(
         }
         disk::write_new(&path, &text.bytes)?;
 
-        let (file, it) = (path.display(), &text.restriction);
+        let Restriction { record, measure, .. } = &text.restriction;
         let state = if text.is_resubmission {
             "it is in force; only if a node lacks it"
         } else {
             "it is not in force yet; next"
         };
         let mut object = json!({
-            "record": it.record.to_string(), "measure": it.measure.to_string(), "file": path.to_string_lossy(),
+            "record": record.to_string(), "measure": measure.to_string(), "file": path.to_string_lossy(),
         });
 
         let document = shell_word(&path);
@@ -263,7 +262,7 @@ fn write_files(
             );
         }
 
-        human.push_str(&format!("wrote {file}: {}\n{state}:\n  {next}\n", it.measure));
+        human.push_str(&format!("wrote {}: {measure}\n{state}:\n  {next}\n", path.display()));
         objects.push(object);
     }
     Ok(Reply::new(human, json!({"restrictions": objects})))
@@ -281,9 +280,7 @@ pub(super) fn words(listed: &Listed) -> String {
 
 /// Describes a restriction's signer and reason.
 pub(super) fn origin(listed: &Listed) -> String {
-    let by = listed.guardian.as_ref();
-    let by = by.map_or("approvers", |guardian| guardian.as_str());
-    let reason = listed.restriction.reason.as_ref();
-    let reason = reason.map(|reason| format!(", because {reason:?}"));
+    let by = listed.guardian.as_ref().map_or("approvers", |guardian| guardian.as_str());
+    let reason = listed.restriction.reason.as_ref().map(|reason| format!(", because {reason:?}"));
     format!("by {by} at {}{}", format_utc(listed.since_ms), reason.unwrap_or_default())
 }

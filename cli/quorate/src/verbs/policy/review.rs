@@ -7,7 +7,11 @@ use std::path::Path;
 use quorate_client::Client;
 use quorate_policy::{
     compare::{Difference, compare, describe},
-    document::{Document, PolicyHash, address_book::record::RecordKind, restriction},
+    document::{
+        Document, PolicyHash,
+        address_book::record::RecordKind,
+        restriction::{self, Restriction},
+    },
     governance::Change,
     id::{ClusterId, PolicyId},
     installed::senders::check_senders_kept,
@@ -19,13 +23,13 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    active, addition_summary, cancellations, changes, check, document_errors, lookalikes,
+    PolicyFile, addition_summary, cancellations, changes, check, document_errors, lookalikes,
     restriction::RestrictionDocument, vaults, warnings,
 };
 use crate::{
     context::Context,
     fail::{Exit, Fail},
-    output::printable,
+    output::{Reply, printable},
     verbs::waiting::Waiting,
 };
 
@@ -62,33 +66,38 @@ pub(in crate::verbs) struct Review {
 /// The state of the cluster against which proposals are reviewed.
 pub(in crate::verbs) struct Baseline {
     /// The policy in force; `None` before the first one.
-    policy: Option<(PolicyHash, Document)>,
+    policy: Option<PolicyFile>,
     waiting: Waiting,
 }
 
 impl Baseline {
     pub(in crate::verbs) async fn fetch(client: &Client) -> Result<Self, Fail> {
-        let policy = match active(client).await {
-            Ok(info) => {
-                let document = Document::parse(&info.document).map_err(|error| {
-                    Fail::invalid(format_args!("failed to parse the active policy: {error}"))
-                        .hint("use the build that the coordinator runs")
-                })?;
-                Some((PolicyHash::of(&info.document), document))
-            }
+        let policy = match PolicyFile::fetch(client).await {
+            Ok(policy) => Some(policy),
             Err(fail) if fail.exit == Exit::Waiting => None,
             Err(fail) => return Err(fail),
         };
         Ok(Self { policy, waiting: Waiting::fetch(client).await? })
     }
 
+    fn document(&self) -> Option<&Document> {
+        self.policy.as_ref().map(|policy| &policy.document)
+    }
+
+    /// Returns whether a document succeeds the policy in force, or is a first one when none is.
+    fn is_followed_by(&self, next: &Document) -> bool {
+        match &self.policy {
+            Some(policy) => policy.is_followed_by(next),
+            None => next.prev_hash().is_none(),
+        }
+    }
+
     /// Lists what a version cancels; nothing unless it succeeds the policy in force.
-    pub(super) fn cancelled_by(&self, document: &Document, hash: &PolicyHash) -> Vec<String> {
-        let (base, old) = self.policy.as_ref().map(|(base, old)| (base, old)).unzip();
-        if document.prev_hash() != base {
+    pub(super) fn cancelled_by(&self, next: &PolicyFile) -> Vec<String> {
+        if !self.is_followed_by(&next.document) {
             return Vec::new();
         }
-        cancellations::of(&self.waiting, old, document, hash)
+        cancellations::of(&self.waiting, self.document(), &next.document, &next.hash())
     }
 
     /// Reviews a policy version or an addition, and refuses one that cannot be installed now.
@@ -100,35 +109,39 @@ impl Baseline {
         bytes: &[u8],
         name: &Path,
     ) -> Result<Review, Fail> {
-        let (base, old) = self.policy.as_ref().map(|(base, old)| (base, old)).unzip();
         if RecordKind::of(bytes).is_some() {
             let record = AddressRecord::parse(bytes).map_err(Fail::invalid)?;
-            let (old, base) =
-                old.zip(base).ok_or_else(|| Fail::invalid("no policy is installed"))?;
-            record.check(old, base).map_err(|error| Fail::new(Exit::Conflict, error))?;
-            return Ok(Review::of_address_record(Some(client), record, Some(old)).await);
+            let policy =
+                self.policy.as_ref().ok_or_else(|| Fail::invalid("no policy is installed"))?;
+            record
+                .check(&policy.document, &policy.hash())
+                .map_err(|error| Fail::new(Exit::Conflict, error))?;
+            return Ok(Review::of_address_record(Some(client), record, self.document()).await);
         }
 
         let document = Document::parse(bytes).map_err(|error| document_errors(name, &error))?;
-        if document.cluster_id().as_str() != client.cluster_id() {
-            let (name, other) = (name.display(), document.cluster_id());
-            let message = format!("{name} is for cluster {other}, not {}", client.cluster_id());
+        let cluster = document.cluster_id();
+        if cluster.as_str() != client.cluster_id() {
+            let message =
+                format!("{} is for cluster {cluster}, not {}", name.display(), client.cluster_id());
             return Err(Fail::invalid(message).hint("check --cluster"));
         }
         check::cluster_of(context, &document, name)?;
 
         let hash = PolicyHash::of(bytes);
         let pending = cancellations::other_pending(&self.waiting, &hash);
-        if document.prev_hash() != base {
-            let stale = || {
-                let message = format!("{} does not follow the policy in force", name.display());
-                Fail::new(Exit::Conflict, message)
-                    .hint("make the change in a new draft from `quorate policy edit`")
-            };
-            return Err(pending.map_or_else(stale, cancellations::blocked_by));
+        if !self.is_followed_by(&document) {
+            if let Some(pending) = pending {
+                return Err(cancellations::blocked_by(pending));
+            }
+            let message = format!("{} does not follow the policy in force", name.display());
+            return Err(Fail::new(Exit::Conflict, message)
+                .hint("make the change in a new draft from `quorate policy edit`"));
         }
 
-        let review = Review::of_version(context, hash, &document, old, Some(&self.waiting)).await?;
+        let review =
+            Review::of_version(context, hash, &document, self.document(), Some(&self.waiting))
+                .await?;
         match pending {
             Some(pending) if review.loosens => Err(cancellations::blocked_by(pending)),
             _ => Ok(review),
@@ -174,7 +187,8 @@ impl Review {
             None => check::first_policy(context, document)?,
         }
 
-        let (policy_id, version) = (document.policy_id().clone(), document.version());
+        let policy_id = document.policy_id().clone();
+        let version = document.version();
         let comparison = previous.map(|previous| compare(previous, document));
         let (what, lines) = match &comparison {
             Some(comparison) => ("changes", changes::lines(comparison)),
@@ -183,35 +197,36 @@ impl Review {
             }
         };
         let title = format!("version {version} of policy {policy_id}. Its {what}:");
-        let (cluster, subject) =
-            (document.cluster_id().clone(), Subject::Document { policy_id, version });
+        let subject = Subject::Document { policy_id, version };
+        let mut review =
+            Self::new(*hash.as_bytes(), document.cluster_id().clone(), subject, title, lines);
 
-        let cancels = waiting.map(|it| cancellations::of(it, previous, document, &hash));
-        let needs = comparison.as_ref().map(|it| changes::needs(it, document)).transpose()?;
-        let mut warnings = vaults::check(context, previous, document).await?;
-        warnings.extend(warnings::of(context, previous, document).await);
-        // The changes are only as true as the predecessor, which the coordinator may have supplied.
-        let terms = needs.zip(document.prev_hash());
-        Ok(Self {
-            terms: terms.map(|(needs, base)| format!("{needs}\nfollows    {base}")),
-            comparison: comparison.as_ref().map(changes::object),
-            loosens: comparison.is_some_and(|it| it.change == Change::Loosen),
-            cancels: cancels.or_else(|| document.prev_hash().is_none().then(Vec::new)),
-            warnings,
-            ..Self::new(*hash.as_bytes(), cluster, subject, title, lines)
-        })
+        if let Some(comparison) = &comparison {
+            let needs = changes::needs(comparison, document)?;
+            // The changes are only as true as the predecessor, which the coordinator may have supplied.
+            review.terms = document.prev_hash().map(|base| format!("{needs}\nfollows    {base}"));
+            review.comparison = Some(changes::object(comparison));
+            review.loosens = comparison.change == Change::Loosen;
+        }
+        review.cancels = match waiting {
+            Some(waiting) => Some(cancellations::of(waiting, previous, document, &hash)),
+            None if document.prev_hash().is_none() => Some(Vec::new()),
+            None => None,
+        };
+        review.warnings = vaults::check(context, previous, document).await?;
+        review.warnings.extend(warnings::of(context, previous, document).await);
+        Ok(review)
     }
 
     pub(super) fn of_restriction(text: &RestrictionDocument) -> Self {
-        let it = &text.restriction;
+        let Restriction { policy_id, cluster_id, measure, .. } = &text.restriction;
         let title = format!(
-            "a restriction of policy {}. It takes effect immediately, and removing it needs the loosening quorum:",
-            it.policy_id
+            "a restriction of policy {policy_id}. It takes effect immediately, and removing it needs the loosening quorum:"
         );
         let subject =
-            Subject::Document { policy_id: it.policy_id.clone(), version: restriction::VERSION };
+            Subject::Document { policy_id: policy_id.clone(), version: restriction::VERSION };
         let id = *PolicyHash::of(&text.bytes).as_bytes();
-        Self::new(id, it.cluster_id.clone(), subject, title, vec![it.measure.to_string()])
+        Self::new(id, cluster_id.clone(), subject, title, vec![measure.to_string()])
     }
 
     /// Reviews an addition or a removal. `policy` is the policy that an addition names, if known.
@@ -220,20 +235,25 @@ impl Review {
         record: AddressRecord,
         policy: Option<&Document>,
     ) -> Self {
-        let (mut terms, mut warnings) = (None, Vec::new());
+        let mut warnings = Vec::new();
+        let mut terms = None;
         if let AddressRecord::Addition(addition) = &record {
             warnings = lookalikes::warnings(client, addition, policy).await;
-            terms = policy.and_then(|policy| {
-                let list = policy.address_lists().get(&addition.header.list)?;
+            if let Some(policy) = policy
+                && let Some(list) = policy.address_lists().get(&addition.header.list)
+            {
                 let wait = match list.delay {
                     Period::ZERO => "with the last signature".to_owned(),
                     delay => format!("{} after the last signature", delay.in_words()),
                 };
-                Some(format!("must sign  {}\nin force   {wait}", policy.adders(list)))
-            });
+                terms = Some(format!("must sign  {}\nin force   {wait}", policy.adders(list)));
+            }
         }
-        let (id, cluster) = (*record.id().as_bytes(), record.header().cluster_id.clone());
-        let (title, lines) = (format!("an address-book {}:", record.kind()), record.describe());
+
+        let id = *record.id().as_bytes();
+        let cluster = record.header().cluster_id.clone();
+        let title = format!("an address-book {}:", record.kind());
+        let lines = record.describe();
         let subject = Subject::AddressRecord(Box::new(record));
         Self { terms, warnings, ..Self::new(id, cluster, subject, title, lines) }
     }
@@ -242,7 +262,7 @@ impl Review {
     pub(in crate::verbs) async fn of_unfreeze(client: &Client, id: &[u8]) -> Result<Self, Fail> {
         let mut standing = client.cluster_info().await?.freeze.unwrap_or_default().standing;
         standing.sort_by(|a, b| a.record.cmp(&b.record));
-        let records = standing.iter().filter_map(|one| one.record.as_ref().try_into().ok());
+        let records = standing.iter().filter_map(|freeze| freeze.record.as_ref().try_into().ok());
         let records: Vec<[u8; 32]> = records.collect();
         let digest: [u8; 32] = Sha256::digest(records.concat()).into();
         if digest != id || records.len() != standing.len() {
@@ -253,9 +273,11 @@ impl Review {
             let message = format!("this command lifts 1 to {MAX_LIFTED} freezes");
             return Err(Fail::invalid(message).hint("use `quorate unfreeze`"));
         }
-        let lines = standing.iter().map(|one| {
-            let (record, since) = (hex::encode(&one.record), format_utc(one.since_ms));
-            format!("lift the freeze by {} of {since}, record {record}", printable(&one.by))
+
+        let lines = standing.iter().map(|freeze| {
+            let record = hex::encode(&freeze.record);
+            let since = format_utc(freeze.since_ms);
+            format!("lift the freeze by {} of {since}, record {record}", printable(&freeze.by))
         });
         let subject = Subject::Unfreeze(records.into_iter().map(RecordId::from_bytes).collect());
         let title = "an unfreeze, after which signing resumes:".to_owned();
@@ -301,16 +323,24 @@ impl Review {
     /// Shows the change to somebody who is about to sign it.
     pub(in crate::verbs) fn show(&self, context: &Context) {
         context.output.must_see(&format!("You are about to sign {}", self.title));
-        let (summary, mut footer) = (self.summarised(), self.footer());
-        footer.extend(summary.is_some().then(|| UNLISTED_ENTRIES.to_owned()));
-        context.output.must_read(summary.as_ref().unwrap_or(&self.lines));
+        let mut footer = self.footer();
+        if let Some(summary) = self.summarised() {
+            context.output.must_read(&summary);
+            footer.push(UNLISTED_ENTRIES.to_owned());
+        } else {
+            context.output.must_read(&self.lines);
+        }
         context.output.must_see(&footer.join("\n"));
     }
 
     /// Formats the whole change for a reply.
     pub(in crate::verbs) fn text(&self) -> String {
-        let (lines, footer) = (self.lines.join("\n  "), self.footer().join("\n"));
-        format!("This is {}\n  {lines}\n{footer}\n", self.title)
+        format!(
+            "This is {}\n  {}\n{}\n",
+            self.title,
+            self.lines.join("\n  "),
+            self.footer().join("\n")
+        )
     }
 
     /// The JSON fields `comparison`, `warnings` and `cancels`.
@@ -320,6 +350,11 @@ impl Review {
             ("warnings", json!(self.warnings)),
             ("cancels", json!(self.cancels)),
         ]
+    }
+
+    /// Adds [`Self::fields`] to a reply.
+    pub(in crate::verbs) fn add_to(&self, reply: Reply) -> Reply {
+        self.fields().into_iter().fold(reply, |reply, (name, value)| reply.field(name, value))
     }
 
     /// Builds the statement that consents to this change.

@@ -3,8 +3,6 @@
 //! The previous version may come from anywhere: it is trusted only if it has the hash that the new
 //! document names.
 
-use std::time::Duration;
-
 use quorate_policy::{
     document::{Document, PolicyHash, address_book::record::RecordKind},
     records::addresses::AddressRecord,
@@ -12,47 +10,58 @@ use quorate_policy::{
 };
 use serde_json::json;
 
-use super::{cancellations, read, restriction::RestrictionDocument, review::Review, warnings};
+use super::{
+    FETCH_TIMEOUT, PolicyFile, ask_briefly, cancellations, restriction::RestrictionDocument,
+    review::Review, warnings,
+};
 use crate::{
     args::PolicySignArgs,
     bounded,
     context::Context,
     fail::{Exit, Fail},
-    output::{Reply, shell_word},
+    output::{Reply, printable, shell_word},
     people::{self, Signing},
     terminal,
     verbs::waiting::Waiting,
 };
 
-/// The timeout for the coordinator. It is short because approvers also sign offline.
-pub(super) const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// The version that a document succeeds.
+enum Predecessor {
+    Known(Box<Document>),
+    /// The document is a first policy.
+    None,
+    Unavailable {
+        warning: String,
+    },
+}
 
 async fn review_version(context: &Context, args: &PolicySignArgs) -> Result<Review, Fail> {
-    let (bytes, document) = read(&args.document)?;
+    let PolicyFile { bytes, document } = PolicyFile::read(&args.document)?;
     let hash = PolicyHash::of(&bytes);
-    let (previous, not_compared) = previous(context, &document, args).await?;
-
-    let waiting = match previous {
-        Some(_) => fetch_waiting(context).await,
-        None => None,
+    let predecessor = predecessor(context, &document, args).await?;
+    let (previous, waiting) = match &predecessor {
+        Predecessor::Known(previous) => (Some(&**previous), fetch_waiting(context).await),
+        Predecessor::None | Predecessor::Unavailable { .. } => (None, None),
     };
-    let pending = waiting.as_ref().and_then(|it| cancellations::other_pending(it, &hash));
-    let is_rival = pending.is_none_or(|pending| pending.version == document.version());
-    let cancelled = waiting.as_ref().filter(|_| is_rival);
 
-    let mut review =
-        Review::of_version(context, hash, &document, previous.as_ref(), cancelled).await?;
-    review.warnings.extend(not_compared);
-    if previous.is_some() || document.prev_hash().is_none() {
-        review.warnings.extend(warnings::refusals(previous.as_ref(), &document));
+    let pending = waiting.as_ref().and_then(|waiting| cancellations::other_pending(waiting, &hash));
+    // The waiting changes say nothing about a document that must wait for the pending version.
+    let is_next = pending.is_none_or(|pending| pending.version == document.version());
+    let cancellable = if is_next { waiting.as_ref() } else { None };
+
+    let mut review = Review::of_version(context, hash, &document, previous, cancellable).await?;
+    if let Predecessor::Unavailable { warning } = &predecessor {
+        review.warnings.push(warning.clone());
+    } else {
+        review.warnings.extend(warnings::refusals(previous, &document));
     }
 
     match pending {
         // With --previous the signer does not depend on the coordinator, whose word may be false.
-        Some(pending) if is_rival && review.loosens && args.previous.is_none() => {
+        Some(pending) if is_next && review.loosens && args.previous.is_none() => {
             return Err(cancellations::blocked_by(pending));
         }
-        Some(pending) if !is_rival || review.loosens => review.warnings.push(format!(
+        Some(pending) if !is_next || review.loosens => review.warnings.push(format!(
             "version {} is pending until {}; this document is refused until then",
             pending.version,
             format_utc(pending.effective_ms)
@@ -63,16 +72,15 @@ async fn review_version(context: &Context, args: &PolicySignArgs) -> Result<Revi
 }
 
 async fn fetch_waiting(context: &Context) -> Option<Waiting> {
-    let waiting = async { Waiting::fetch(&context.connect("client").await.ok()?).await.ok() };
-    tokio::time::timeout(FETCH_TIMEOUT, waiting).await.ok()?
+    ask_briefly(async { Waiting::fetch(&context.connect("client").await.ok()?).await.ok() }).await
 }
 
+/// Returns the review of the file, and the subcommand that installs that kind of document.
 async fn review(context: &Context, args: &PolicySignArgs) -> Result<(Review, &'static str), Fail> {
     let bytes = bounded::read(&args.document, bounded::POLICY_FILE)?;
     if RecordKind::of(&bytes).is_some() {
         let record = AddressRecord::parse(&bytes).map_err(Fail::invalid)?;
-        let client = tokio::time::timeout(FETCH_TIMEOUT, context.connect("client")).await;
-        let client = client.ok().and_then(Result::ok);
+        let client = ask_briefly(async { context.connect("client").await.ok() }).await;
         let review = Review::of_address_record(client.as_ref(), record, None).await;
         return Ok((review, "address submit"));
     }
@@ -94,15 +102,19 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicySignArgs) -> R
         return Err(Fail::new(Exit::Interrupted, "nothing was signed"));
     }
 
-    let (cluster, person) = (review.cluster.as_str(), &args.person);
+    let cluster = review.cluster.as_str();
+    let person = &args.person;
     let fresh = || Ok(review.consent(people::common(cluster, &person.person, &person.credential)?));
     let reply = match people::sign(context, person, fresh, |statement| review.check(statement))? {
         Signing::Done(signed) => {
             let out = args.out.clone().unwrap_or_else(|| {
                 args.document.with_extension(format!("{}.statement", person.person))
             });
-            let (wrote, hash) = (people::write_statement(&out, &signed)?, hex::encode(review.id));
-            let (document, file) = (shell_word(&args.document), shell_word(&out));
+            let wrote = people::write_statement(&out, &signed)?;
+
+            let hash = hex::encode(review.id);
+            let document = shell_word(&args.document);
+            let file = shell_word(&out);
             let mut human = format!(
                 "signed {hash} as {}\n{wrote} {}\ninstall it when enough approvers have signed:\n  quorate {install_command} {document} --statement {file} --statement …",
                 signed.person(),
@@ -118,42 +130,41 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicySignArgs) -> R
         Signing::Written => crate::verbs::freeze::written(person),
     };
 
-    Ok(review.fields().into_iter().fold(reply, |reply, (name, value)| reply.field(name, value)))
+    Ok(review.add_to(reply))
 }
 
-/// Returns the previous version, or a warning if there is one but it is unavailable.
-async fn previous(
+async fn predecessor(
     context: &Context,
     document: &Document,
     args: &PolicySignArgs,
-) -> Result<(Option<Document>, Option<String>), Fail> {
+) -> Result<Predecessor, Fail> {
     if let Some(path) = &args.previous {
-        let (bytes, previous) = read(path)?;
-        if document.prev_hash() != Some(&PolicyHash::of(&bytes)) {
+        let previous = PolicyFile::read(path)?;
+        if !previous.is_followed_by(document) {
             let message = format!("{} is not the document that prev_hash names", path.display());
             return Err(Fail::invalid(message).hint(
                 "pass the exact file that was signed as the previous version, or omit --previous",
             ));
         }
-        return Ok((Some(previous), None));
+        return Ok(Predecessor::Known(Box::new(previous.document)));
     }
 
     let Some(hash) = document.prev_hash() else {
-        return Ok((None, None));
+        return Ok(Predecessor::None);
     };
     let version = document.version().saturating_sub(1);
     let why = match tokio::time::timeout(FETCH_TIMEOUT, fetch(context, version, hash)).await {
-        Ok(Ok(previous)) => return Ok((Some(previous), None)),
+        Ok(Ok(previous)) => return Ok(Predecessor::Known(Box::new(previous))),
         Ok(Err(fail)) => fail.message,
         Err(_) => "the coordinator does not answer".to_owned(),
     };
 
     // Keep it on one line: the text may come from the coordinator.
-    let why = crate::output::printable(&why);
+    let why = printable(&why);
     let warning = format!(
         "cannot compare with version {version}, so changes are not highlighted; pass that document with --previous FILE ({why})"
     );
-    Ok((None, Some(warning)))
+    Ok(Predecessor::Unavailable { warning })
 }
 
 async fn fetch(context: &Context, version: u64, hash: &PolicyHash) -> Result<Document, Fail> {

@@ -6,14 +6,14 @@ use quorate_client::restrictions::Listed;
 use quorate_policy::{
     amount::Amount,
     chain::Asset,
-    document::{Document, PolicyHash, units::Units},
+    document::{Document, restriction::Restriction, units::Units},
     draft,
     records::RecordId,
 };
 use serde_json::{Value, json};
 
 use super::{
-    read,
+    PolicyFile,
     restriction::{PolicySession, origin, words},
 };
 use crate::{
@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// The number of digits of a record id that a denial reason shows, which are enough to select it.
-const SHORT: usize = 16;
+const MIN_DIGITS: usize = 16;
 
 pub(in crate::verbs) async fn run(
     context: &Context,
@@ -37,7 +37,7 @@ pub(in crate::verbs) async fn run(
     let (order, measure) = match command {
         TightenCommand::Limit(WithState { args, .. }) => {
             let session = PolicySession::for_order(context, &args.order).await?;
-            let measure = limit(args, resolve_max(context, args, &session.policy)?);
+            let measure = limit(args, resolve_max(context, args, &session.policy.document)?);
             return session
                 .order(context, &args.order, &[session.write(&args.order, &measure)?])
                 .await;
@@ -49,7 +49,7 @@ pub(in crate::verbs) async fn run(
         TightenCommand::Deny(WithState { args, .. }) => (&args.order, deny(args)),
         TightenCommand::List => {
             let session = PolicySession::open(context).await?;
-            return Ok(list(&session.client.restrictions().await?, &session.policy));
+            return Ok(list(&session.client.restrictions().await?, &session.policy.document));
         }
         TightenCommand::Lift(args) => {
             let session = PolicySession::open(context).await?;
@@ -64,8 +64,11 @@ pub(in crate::verbs) async fn run(
 /// Formats `name = ["a", "b"]`, or `None` for an empty list. No name, address, asset or kind needs
 /// escaping.
 fn key<T: ToString>(name: &str, all: &[T]) -> Option<String> {
-    let all: BTreeSet<String> = all.iter().map(T::to_string).collect();
-    (!all.is_empty()).then(|| format!("{name} = {:?}", Vec::from_iter(all)))
+    if all.is_empty() {
+        return None;
+    }
+    let sorted: BTreeSet<String> = all.iter().map(T::to_string).collect();
+    Some(format!("{name} = {:?}", Vec::from_iter(sorted)))
 }
 
 /// Converts `--max` to base units, so that no later change of an `[[asset]]` alters the
@@ -85,8 +88,9 @@ fn resolve_max(
         return Err(Fail::invalid(format_args!("the policy has no wallet {unknown}"))
             .hint("correct --wallet, or give --max in base units"));
     }
+
     let wallets = BTreeSet::from_iter(args.wallet.iter().cloned());
-    let units = Units::of_wallets(policy, Some(&wallets).filter(|named| !named.is_empty()));
+    let units = Units::of_wallets(policy, if wallets.is_empty() { None } else { Some(&wallets) });
     let (asset, amount) = units.resolve(written, args.asset).map_err(|error| {
         Fail::invalid(format_args!("--max {written}: {error}"))
             .hint("nothing was restricted; --wallet and --asset say what the amount applies to")
@@ -96,7 +100,7 @@ fn resolve_max(
 }
 
 fn limit(args: &LimitArgs, max: Option<(Asset, Amount)>) -> String {
-    let usual = args.window.map_or("tx", |_| "wallet");
+    let usual = if args.window.is_some() { "wallet" } else { "tx" };
     let asset = max.map(|(asset, _)| asset).or(args.asset);
     let keys = [
         Some(format!("scope = \"{}\"", args.scope.as_deref().unwrap_or(usual))),
@@ -124,18 +128,18 @@ fn table(keys: impl IntoIterator<Item = Option<String>>) -> String {
     format!("{{ {} }}", Vec::from_iter(keys.into_iter().flatten()).join(", "))
 }
 
-fn object(one: &Listed) -> Value {
-    let it = &one.restriction;
+fn object(listed: &Listed) -> Value {
+    let Restriction { record, measure, reason, .. } = &listed.restriction;
     json!({
-        "record": it.record.to_string(), "measure": it.measure.to_string(), "reason": it.reason,
-        "guardian": one.guardian.as_ref().map(AsRef::<str>::as_ref), "since_ms": one.since_ms,
+        "record": record.to_string(), "measure": measure.to_string(), "reason": reason,
+        "guardian": listed.guardian.as_ref().map(AsRef::<str>::as_ref), "since_ms": listed.since_ms,
     })
 }
 
 fn list(all: &[Listed], policy: &Document) -> Reply {
-    let line = |one: &Listed| {
-        let measure = one.restriction.measure.describe(policy);
-        format!("{}  {measure}; {}\n", one.restriction.record, origin(one))
+    let line = |listed: &Listed| {
+        let measure = listed.restriction.measure.describe(policy);
+        format!("{}  {measure}; {}\n", listed.restriction.record, origin(listed))
     };
     let human = match all {
         [] => "no restriction is in force".to_owned(),
@@ -159,12 +163,13 @@ fn named(all: &[Listed], name: &str) -> Result<RecordId, Fail> {
     if hex::decode_to_slice(&digits, &mut whole).is_ok() {
         return Ok(RecordId::from_bytes(whole));
     }
-    let fits = |record: &RecordId| digits.len() >= SHORT && record.to_string().starts_with(&digits);
-    let fitting = all.iter().map(|one| one.restriction.record).filter(fits);
+    let fits =
+        |record: &RecordId| digits.len() >= MIN_DIGITS && record.to_string().starts_with(&digits);
+    let fitting = all.iter().map(|listed| listed.restriction.record).filter(fits);
     let [record] = Vec::from_iter(fitting)[..] else {
         let name = printable(name);
         return Err(not_in_force(format!(
-            "{name} does not select exactly one active restriction; pass at least {SHORT} digits of its record id"
+            "{name} does not select exactly one active restriction; pass at least {MIN_DIGITS} digits of its record id"
         )));
     };
     Ok(record)
@@ -175,20 +180,21 @@ fn named(all: &[Listed], name: &str) -> Result<RecordId, Fail> {
 fn lift_chosen(session: &PolicySession, all: &[Listed], args: &LiftArgs) -> Result<Reply, Fail> {
     let records = args.records.iter().map(|name| named(all, name));
     let mut unknown: BTreeSet<RecordId> = records.collect::<Result<_, _>>()?;
-    let (mut ended, mut kept) = (Vec::new(), Vec::new());
-    for one in all {
-        let is_own = args.by.is_some() && one.guardian == args.by;
-        let is_spared = one.restriction.block_list().is_some() && !args.block_lists;
-        if unknown.remove(&one.restriction.record) || is_own && !is_spared {
-            ended.push(one);
+    let mut ended = Vec::new();
+    let mut kept = Vec::new();
+    for listed in all {
+        let is_own = args.by.is_some() && listed.guardian == args.by;
+        let is_spared = listed.restriction.block_list().is_some() && !args.block_lists;
+        if unknown.remove(&listed.restriction.record) || (is_own && !is_spared) {
+            ended.push(listed);
         } else if is_own {
-            kept.push(one);
+            kept.push(listed);
         }
     }
 
     let how = "--block-lists lifts all of them, and a record id lifts one";
     if let Some(by) = &args.by {
-        if kept.is_empty() && !ended.iter().any(|one| one.guardian == args.by) {
+        if kept.is_empty() && !ended.iter().any(|listed| listed.guardian == args.by) {
             return Err(not_in_force(format!("no restriction by {by} is in force")));
         }
         if ended.is_empty() && unknown.is_empty() {
@@ -201,8 +207,8 @@ fn lift_chosen(session: &PolicySession, all: &[Listed], args: &LiftArgs) -> Resu
     if !kept.is_empty() {
         reply = reply.line(&format!("--by skips these parts of block lists; {how}:"));
     }
-    for one in &kept {
-        reply = reply.line(&format!("  {}  {}", one.restriction.record, words(one)));
+    for listed in &kept {
+        reply = reply.line(&format!("  {}  {}", listed.restriction.record, words(listed)));
     }
     Ok(reply.field("kept", kept.into_iter().map(object).collect()))
 }
@@ -215,30 +221,30 @@ pub(super) fn lift(
     unknown: &BTreeSet<RecordId>,
     args: &DraftArgs,
 ) -> Result<Reply, Fail> {
-    let version = session.policy.version().saturating_add(1);
-    let path = args.draft.clone();
-    let path = path.unwrap_or_else(|| format!("policy-{version}.toml").into());
+    let version = session.policy.document.version().saturating_add(1);
+    let path = args.draft.clone().unwrap_or_else(|| format!("policy-{version}.toml").into());
     let file = path.display();
 
-    let follows = |draft: &Document| draft.prev_hash() == Some(&PolicyHash::of(&session.text));
-    let text = match path.exists().then(|| read(&path)).transpose()? {
-        None => draft::successor(&session.text).map_err(Fail::invalid)?,
-        Some((bytes, draft)) if follows(&draft) => String::from_utf8_lossy(&bytes).into_owned(),
-        Some(_) => {
+    let text = if path.exists() {
+        let existing = PolicyFile::read(&path)?;
+        if !session.policy.is_followed_by(&existing.document) {
             let message = format!("{file} does not follow the version in force");
             return Err(Fail::new(Exit::Conflict, message)
                 .hint("the file is unchanged; pass a new file name with --draft"));
         }
+        String::from_utf8_lossy(&existing.bytes).into_owned()
+    } else {
+        draft::successor(&session.policy.bytes).map_err(Fail::invalid)?
     };
 
-    let records = ended.iter().map(|one| one.restriction.record);
+    let records = ended.iter().map(|listed| listed.restriction.record);
     let records = records.chain(unknown.iter().copied()).collect();
     let text = draft::with_lifts(&text, &records).map_err(Fail::invalid)?;
     disk::replace(&path, text.as_bytes())?;
 
     let lines: String = ended
         .iter()
-        .map(|one| format!("  {}\n", words(one)))
+        .map(|listed| format!("  {}\n", words(listed)))
         .chain(unknown.iter().map(|record| format!("  {record}, which is not in force at the coordinator: compare it with the node's log\n")))
         .collect();
     let human = format!(

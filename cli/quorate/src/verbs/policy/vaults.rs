@@ -14,7 +14,7 @@ use quorate_policy::{
 };
 use quorate_proto::keys::DerivationPath;
 
-use super::change::wallet::confirmed_key;
+use super::wallet_keys::confirmed_key;
 use crate::{
     context::Context,
     fail::{Exit, Fail},
@@ -28,7 +28,7 @@ const MAX_COMPARED: u32 = 10_000_000;
 /// Returns a wallet's key, once a threshold of nodes confirm it.
 async fn key_of(context: &Context, wallet: &Wallet) -> Result<PublicKey, Fail> {
     let hint = "deriving a wallet's address needs the coordinator and an approver's or operator's certificate";
-    let (key, _) = confirmed_key(context, &hex::encode(wallet.key_id), hint).await?;
+    let key = confirmed_key(context, &hex::encode(wallet.key_id), hint).await?.key;
     if key.id() != wallet.key_id {
         let message = format!("the coordinator returned another key for wallet {}", wallet.id);
         return Err(Fail::new(Exit::Security, message).hint("suspect the coordinator"));
@@ -67,8 +67,12 @@ async fn check_chain(
     let mut vaults = vaults_on(new, chain);
     let has_new_range = |wallet: &Wallet| {
         let before = old.and_then(|old| old.wallets().get(&wallet.id));
-        let range = |it: &Wallet| (it.chain, it.key_id, it.children.clone());
-        wallet.children.is_some() && before.is_none_or(|before| range(before) != range(wallet))
+        let is_kept = before.is_some_and(|before| {
+            before.chain == wallet.chain
+                && before.key_id == wallet.key_id
+                && before.children == wallet.children
+        });
+        wallet.children.is_some() && !is_kept
     };
     if vaults.is_subset(&known) && !wallets_on(new, chain).any(has_new_range) {
         return Ok(Vec::new());
@@ -115,8 +119,9 @@ async fn find_deposit_address(
     wallet: &Wallet,
     vaults: &BTreeSet<String>,
 ) -> Result<Option<(u32, String)>, Fail> {
-    let Some(range) = wallet.children.as_ref().filter(|_| !vaults.is_empty()) else {
-        return Ok(None);
+    let range = match &wallet.children {
+        Some(range) if !vaults.is_empty() => range,
+        _ => return Ok(None),
     };
     let key = key_of(context, wallet).await?;
     let addresses = DepositAddresses::new(key, &wallet.chain.to_string(), &range.to_string())?;

@@ -16,8 +16,8 @@ use quorate_policy::{
 use quorate_proto::v1::{ClusterInfo, Suspended};
 
 use super::{
-    change::acknowledgements::no_spare_warning, check, founders, networks, restriction::words,
-    sign::FETCH_TIMEOUT, wallet_keys,
+    ask_briefly, change::acknowledgements::no_spare_warning, check, founders, labels, networks,
+    restriction::words, wallet_keys,
 };
 use crate::context::Context;
 
@@ -38,45 +38,50 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     if cluster.is_some() && new.prev_hash().is_none() {
         founders::remove_known(context, &mut cautions.new_keys);
     }
-    let mut all = Vec::from_iter(cautions.new_keys.iter().map(new_key));
-    all.extend(old.and_then(|old| check_tightening(old, new).err()).map(|it| it.to_string()));
-    all.extend(old.and_then(|old| new.check_schema_kept(old).err()).map(|it| it.to_string()));
-    all.extend(old.and_then(|old| check_senders_kept(old, new).err()).map(|it| it.to_string()));
 
+    let mut all = Vec::from_iter(cautions.new_keys.iter().map(new_key));
+    if let Some(old) = old {
+        all.extend(check_tightening(old, new).err().map(|error| error.to_string()));
+        all.extend(new.check_schema_kept(old).err().map(|error| error.to_string()));
+        all.extend(check_senders_kept(old, new).err().map(|error| error.to_string()));
+    }
     all.extend(large_change_bounds(old, new));
-    all.extend(
-        cautions.fresh_budgets.iter().map(|id| {
-            format!("budget {id} starts at zero: earlier payments do not count against it")
-        }),
-    );
+    for id in &cautions.fresh_budgets {
+        all.push(format!("budget {id} starts at zero: earlier payments do not count against it"));
+    }
 
     if !cautions.reinstated.is_empty() {
-        let info = cluster_info(context).await.unwrap_or_default();
-        let mut suspended = info.suspended;
-        // Only the nodes also list the suspensions of keys that the policy no longer has.
-        let statuses = info.nodes.into_iter().filter_map(|node| node.status);
-        suspended.extend(statuses.flat_map(|status| status.suspended));
+        let suspended = suspensions(context).await;
         all.extend(cautions.reinstated.iter().map(|record| reinstated(record, &suspended)));
     }
-
-    let is_new = |record: &&RecordId| old.is_none_or(|old| !old.lifts().contains(record));
-    let mut lifts = new.lifts().iter().filter(is_new).peekable();
-    if lifts.peek().is_some() {
+    let mut lifts = Vec::from_iter(new.lifts());
+    lifts.retain(|record| old.is_none_or(|old| !old.lifts().contains(*record)));
+    if !lifts.is_empty() {
         let listed = restrictions(context).await.unwrap_or_default();
-        all.extend(lifts.map(|record| lifted(record, &listed)));
+        all.extend(lifts.iter().map(|record| lifted(record, &listed)));
     }
 
-    all.extend(super::labels::lookalikes(old, new));
-    all.extend(cautions.several_keepers_change.then(|| QUOTA_HOLDERS.to_owned()));
-    all.extend(cautions.accepts_majority.then(|| MAJORITY.to_owned()));
-    all.extend(cluster.as_ref().and_then(|cluster| last_spare_lost(old, new, cluster)));
-    if old.is_none() && new.prev_hash().is_none() {
-        all.extend(absent_nodes(cluster_info(context).await));
-        all.extend(cluster.is_none().then(|| UNCHECKED_GOVERNORS.to_owned()));
+    all.extend(labels::lookalikes(old, new));
+    if cautions.several_keepers_change {
+        all.push(QUOTA_HOLDERS.to_owned());
     }
-    if let Some(cluster) = cluster.filter(|_| new.prev_hash().is_none()) {
-        all.extend(governor_mismatches(new, &cluster).iter().map(ToString::to_string));
-        all.extend(weak_loosening(new, cluster.genesis.min));
+    if cautions.accepts_majority {
+        all.push(MAJORITY.to_owned());
+    }
+    if let Some(cluster) = &cluster {
+        all.extend(last_spare_lost(old, new, cluster));
+    }
+
+    if new.prev_hash().is_none() {
+        if old.is_none() {
+            all.extend(absent_nodes(cluster_info(context).await));
+        }
+        if let Some(cluster) = &cluster {
+            all.extend(governor_mismatches(new, cluster).iter().map(ToString::to_string));
+            all.extend(weak_loosening(new, cluster.genesis.min));
+        } else if old.is_none() {
+            all.push(UNCHECKED_GOVERNORS.to_owned());
+        }
     }
 
     let (of_keys, of_networks) = tokio::join!(
@@ -124,32 +129,35 @@ fn weak_loosening(document: &Document, genesis_min: u32) -> Option<String> {
 
     // A person counts in each of their groups. Where groups overlap, this is a lower bound.
     let groups_per_person = document.people().values().map(|person| {
-        loosen.quorum.iter().filter(|it| person.groups.contains(&it.group)).map(|_| 1).sum::<u32>()
+        let own = loosen.quorum.iter().filter(|needed| person.groups.contains(&needed.group));
+        own.map(|_| 1).sum::<u32>()
     });
     let most_groups = groups_per_person.fold(1, u32::max);
     let total = minimums().fold(0, u32::saturating_add);
     let fewest = minimums().fold(total.div_ceil(most_groups), u32::max);
+    if fewest >= genesis_min {
+        return None;
+    }
 
-    (fewest < genesis_min).then(|| {
-        format!(
-            "{genesis_min} governors must sign this policy, but as few as {fewest} may then loosen all of it, after a delay of {}; raise governance.loosen, or confirm it with the other governors",
-            loosen.delay
-        )
-    })
+    Some(format!(
+        "{genesis_min} governors must sign this policy, but as few as {fewest} may then loosen all of it, after a delay of {}; raise governance.loosen, or confirm it with the other governors",
+        loosen.delay
+    ))
 }
 
 /// Warns of each large bound that is new or raised, because no later version undoes its cost.
 fn large_change_bounds(old: Option<&Document>, new: &Document) -> Vec<String> {
-    let warning = |wallet| {
-        let bound = max_change_index_of(new, wallet).filter(|it| *it > LARGE_CHANGE_BOUND)?;
+    let mut warnings = Vec::new();
+    for wallet in new.wallets().keys() {
+        let Some(bound) = max_change_index_of(new, wallet) else { continue };
         let before = old.and_then(|old| max_change_index_of(old, wallet));
-        (before < Some(bound)).then(|| {
-            format!(
+        if bound > LARGE_CHANGE_BOUND && before < Some(bound) {
+            warnings.push(format!(
                 "watchers will keep three change branches of wallet {wallet} up to index {bound}, even if max_change_index is lowered again; check that it needs so many"
-            )
-        })
-    };
-    new.wallets().keys().filter_map(warning).collect()
+            ));
+        }
+    }
+    warnings
 }
 
 /// Warns the signers of a first policy about nodes that may never have started. A store is dated at
@@ -177,20 +185,25 @@ fn new_key(key: &NewKey) -> String {
 }
 
 pub(super) async fn cluster_info(context: &Context) -> Option<ClusterInfo> {
-    let info = async { context.connect("client").await.ok()?.cluster_info().await.ok() };
-    tokio::time::timeout(FETCH_TIMEOUT, info).await.ok()?
+    ask_briefly(async { context.connect("client").await.ok()?.cluster_info().await.ok() }).await
 }
 
 async fn restrictions(context: &Context) -> Option<Vec<Listed>> {
-    let listed = async { context.connect("client").await.ok()?.restrictions().await.ok() };
-    tokio::time::timeout(FETCH_TIMEOUT, listed).await.ok()?
+    ask_briefly(async { context.connect("client").await.ok()?.restrictions().await.ok() }).await
+}
+
+async fn suspensions(context: &Context) -> Vec<Suspended> {
+    let info = cluster_info(context).await.unwrap_or_default();
+    // Only the nodes also list the suspensions of keys that the policy no longer has.
+    let statuses = info.nodes.into_iter().filter_map(|node| node.status);
+    info.suspended.into_iter().chain(statuses.flat_map(|status| status.suspended)).collect()
 }
 
 /// Describes a lifted restriction. A record id is the hash of its text, so the coordinator cannot
 /// pass one restriction off as another.
 fn lifted(record: &RecordId, listed: &[Listed]) -> String {
-    match listed.iter().find(|one| one.restriction.record == *record) {
-        Some(one) => format!("it lifts this restriction: {}", words(one)),
+    match listed.iter().find(|active| active.restriction.record == *record) {
+        Some(active) => format!("it lifts this restriction: {}", words(active)),
         None => format!(
             "it lifts an unknown restriction; find out which before you sign: record {record}"
         ),
@@ -201,10 +214,11 @@ fn lifted(record: &RecordId, listed: &[Listed]) -> String {
 /// coordinator reports them.
 fn reinstated(record: &RecordId, suspended: &[Suspended]) -> String {
     let named = || {
-        let one = suspended.iter().find(|one| *one.record == *record.as_bytes())?;
-        let (holder, by) =
-            (PrincipalId::parse(&one.person).ok()?, PrincipalId::parse(&one.by).ok()?);
-        let credential = CredentialId::parse(&one.credential).ok()?;
+        let suspension =
+            suspended.iter().find(|suspension| *suspension.record == *record.as_bytes())?;
+        let holder = PrincipalId::parse(&suspension.person).ok()?;
+        let by = PrincipalId::parse(&suspension.by).ok()?;
+        let credential = CredentialId::parse(&suspension.credential).ok()?;
         Some(format!(
             "a suspended key becomes valid again: {holder}/{credential}, according to the coordinator; ask {by}, who suspended it, about record {record}"
         ))

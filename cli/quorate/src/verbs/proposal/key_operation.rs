@@ -55,7 +55,8 @@ pub(super) async fn sign(
         person => Some(person?),
     };
 
-    let is_unconfirmed = args.signer.yes || person.as_ref().is_some_and(|it| it.ssh_body.is_some());
+    let is_unconfirmed =
+        args.signer.yes || person.as_ref().is_some_and(|signer| signer.ssh_body.is_some());
     // A document's id is its hash, but a key operation's id is arbitrary. The coordinator could
     // answer for the hash of a harmless policy with an export of a key.
     if is_unconfirmed && !flags.dry_run && !flags.is_explicit() {
@@ -76,11 +77,11 @@ pub(super) async fn sign(
     }
 
     let order = OrderArgs {
-        person: person.as_ref().map(|it| it.person.clone()),
-        credential: person.as_ref().map(|it| it.credential.clone()),
-        signing_key: person.as_ref().and_then(|it| it.key.clone()),
-        ssh_body: person.as_ref().and_then(|it| it.ssh_body.clone()),
-        ssh_signature: person.and_then(|it| it.ssh_signature),
+        person: person.as_ref().map(|signer| signer.person.clone()),
+        credential: person.as_ref().map(|signer| signer.credential.clone()),
+        signing_key: person.as_ref().and_then(|signer| signer.key.clone()),
+        ssh_body: person.as_ref().and_then(|signer| signer.ssh_body.clone()),
+        ssh_signature: person.and_then(|signer| signer.ssh_signature),
         yes: args.signer.yes,
         dry_run: flags.dry_run,
         out: flags.out.clone(),

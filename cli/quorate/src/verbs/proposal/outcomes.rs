@@ -10,7 +10,7 @@ use crate::{
     fail::{Exit, Fail},
     output::{Reply, printable},
     verbs::{
-        policy::{answers, review::Review},
+        policy::{node_lines, node_objects, review::Review},
         waiting::{self, is_collecting, short_id},
     },
 };
@@ -18,8 +18,45 @@ use crate::{
 struct Outcome {
     change: WaitingItem,
     nodes: Vec<NodePolicy>,
-    /// The JSON fields of the local review; empty if the change was not reviewed here.
-    review: Vec<(&'static str, Value)>,
+    /// The JSON fields of the review, if the change was reviewed on this machine.
+    review: Option<[(&'static str, Value); 3]>,
+}
+
+impl Outcome {
+    fn refusals(&self) -> usize {
+        self.nodes.iter().filter(|node| node.failure.is_some()).count()
+    }
+
+    fn lines(&self, now_ms: u64) -> String {
+        let change = &self.change;
+        let is_accepted = change.missing.is_empty() && self.refusals() <= self.nodes.len() / 2;
+        let state = match change.effective_ms {
+            0 => "open",
+            ms if ms <= now_ms && is_accepted => "in force",
+            _ => "installed",
+        };
+
+        let summary = printable(&change.summary);
+        let mut text = format!("proposal {} is {state}: {summary}\n", short_id(change));
+        text.extend(waiting::progress(change).iter().map(|line| format!("  {line}\n")));
+        text.push_str(&node_lines(&self.nodes));
+        text
+    }
+
+    /// `proposal sign --yes` trusts a whole id, so this returns one only if it was computed here.
+    fn id_to_sign(&self) -> String {
+        if self.review.is_some() { hex::encode(&self.change.id) } else { short_id(&self.change) }
+    }
+
+    fn into_object(self) -> Value {
+        let mut object = waiting::object(&self.change);
+        if let Value::Object(fields) = &mut object {
+            let review = self.review.into_iter().flatten();
+            fields.extend(review.map(|(name, value)| (name.to_owned(), value)));
+            fields.insert("nodes".to_owned(), node_objects(&self.nodes));
+        }
+        object
+    }
 }
 
 /// The latest state of each proposal that a subcommand has signed.
@@ -36,7 +73,8 @@ impl Outcomes {
         let outcome = answer.map_err(|error| {
             let mut fail = Fail::from(error);
             if !self.0.is_empty() {
-                let sent = Vec::from_iter(self.0.iter().map(|it| short_id(&it.change))).join(" ");
+                let sent =
+                    Vec::from_iter(self.0.iter().map(|sent| short_id(&sent.change))).join(" ");
                 fail.message.push_str(&format!("; accepted before that: {sent}"));
             }
             fail
@@ -47,16 +85,16 @@ impl Outcomes {
             let message = "the coordinator answered with the id of another proposal";
             return Err(Fail::new(Exit::Security, message));
         }
+
         self.0.retain(|earlier| earlier.change.id != change.id);
-        let review = review.into_iter().flat_map(Review::fields).collect();
-        self.0.push(Outcome { change, nodes: outcome.nodes, review });
+        self.0.push(Outcome { change, nodes: outcome.nodes, review: review.map(Review::fields) });
         Ok(())
     }
 
     /// Returns whether the change that a statement consents to is recorded as complete.
     pub(super) fn is_installed(&self, statement: &Statement) -> bool {
-        let mut complete = self.0.iter().map(|it| &it.change).filter(|it| !is_collecting(it));
-        complete.any(|change| match statement {
+        let changes = self.0.iter().map(|outcome| &outcome.change);
+        changes.filter(|change| !is_collecting(change)).any(|change| match statement {
             Statement::Policy(consent) => change.id == consent.policy[..],
             Statement::Lift(_) | Statement::Unfreeze(_) => change.kind == "unfreeze",
             _ => false,
@@ -64,40 +102,29 @@ impl Outcomes {
     }
 
     pub(super) fn reply(self) -> Result<Reply, Fail> {
-        let (now_ms, mut exit) = (now_ms()?, Exit::Done);
-        let (mut text, mut objects, mut open) = (String::new(), Vec::new(), Vec::new());
-        for Outcome { change, nodes, review } in self.0 {
-            let refusals = nodes.iter().filter(|node| node.failure.is_some()).count();
-            let is_accepted = change.missing.is_empty() && refusals <= nodes.len() / 2;
-            let state = match change.effective_ms {
-                0 => "open",
-                ms if ms <= now_ms && is_accepted => "in force",
-                _ => "installed",
-            };
-            let (id, summary) = (short_id(&change), printable(&change.summary));
-            text.push_str(&format!("proposal {id} is {state}: {summary}\n"));
-            text.extend(waiting::progress(&change).iter().map(|line| format!("  {line}\n")));
-
-            let (node_lines, node_objects) = answers(&nodes);
-            text.push_str(&node_lines);
-            if change.kind == "policy" && nodes.iter().any(|node| node.failure.is_some()) {
+        let now_ms = now_ms()?;
+        let mut exit = Exit::Done;
+        let mut text = String::new();
+        let mut objects = Vec::new();
+        let mut open = Vec::new();
+        for outcome in self.0 {
+            text.push_str(&outcome.lines(now_ms));
+            if outcome.change.kind == "policy" && outcome.refusals() > 0 {
                 exit = Exit::CheckFailed;
             }
-
-            // `proposal sign --yes` trusts a whole id, so print one only if it was computed here.
-            let id = if review.is_empty() { id } else { hex::encode(&change.id) };
-            let mut object = waiting::object(&change);
-            if let Value::Object(fields) = &mut object {
-                let added = review.into_iter().chain([("nodes", node_objects.into())]);
-                fields.extend(added.map(|(name, value)| (name.to_owned(), value)));
+            if is_collecting(&outcome.change) {
+                open.push(outcome.id_to_sign());
             }
-            objects.push(object);
-            open.extend(is_collecting(&change).then_some(id));
+            objects.push(outcome.into_object());
         }
 
-        let next = (!open.is_empty()).then(|| format!("quorate proposal sign {}", open.join(" ")));
-        text.extend(next.iter().map(|next| format!("the next signer runs:\n  {next}\n")));
-        let json = json!({"proposals": objects, "complete": next.is_none(), "next": next});
+        let mut next = None;
+        if !open.is_empty() {
+            let command = format!("quorate proposal sign {}", open.join(" "));
+            text.push_str(&format!("the next signer runs:\n  {command}\n"));
+            next = Some(command);
+        }
+        let json = json!({"proposals": objects, "complete": open.is_empty(), "next": next});
         Ok(Reply::new(text, json).exit(exit))
     }
 }

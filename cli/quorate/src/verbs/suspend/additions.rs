@@ -29,7 +29,8 @@ pub(super) async fn add(mut reply: Reply, client: &Client, holder: &str) -> Repl
 
     let mut objects = Vec::new();
     for addition in additions {
-        let (record, list) = (hex::encode(&addition.record), printable(&addition.list));
+        let record = hex::encode(&addition.record);
+        let list = printable(&addition.list);
         let word = shell_word(Path::new(&list));
         let veto = format!("quorate address remove --list={word} --addition {record}");
         reply = reply.exit(Exit::CheckFailed).line(&format!(

@@ -25,7 +25,8 @@ pub(super) async fn add(
     mut reply: Reply,
     context: &Context,
     client: &Client,
-    (holder, credential): (&str, &str),
+    holder: &str,
+    credential: &str,
     signer: Option<&PersonArgs>,
 ) -> Reply {
     let changes = match waiting(context, client).await {
@@ -40,8 +41,8 @@ pub(super) async fn add(
         }
     };
 
-    let signer =
-        signer.filter(|it| (it.person.as_str(), it.credential.as_str()) != (holder, credential));
+    // The suspended credential cannot sign a veto.
+    let signer = signer.filter(|signer| signer.person != holder || signer.credential != credential);
     let mut objects = Vec::new();
     for change in changes {
         let signed = change.is_signed_by(holder, credential);
@@ -53,10 +54,12 @@ pub(super) async fn add(
             }
         };
 
-        let (kind, what) = change.version.map_or_else(
-            || ("unfreeze", "a waiting unfreeze".to_owned()),
-            |version| ("loosening", format!("policy version {version}, a waiting loosening")),
-        );
+        let (kind, what) = match change.version {
+            None => ("unfreeze", "a waiting unfreeze".to_owned()),
+            Some(version) => {
+                ("loosening", format!("policy version {version}, a waiting loosening"))
+            }
+        };
         let veto = commands(context, change.version, signer);
         reply = reply.exit(Exit::CheckFailed).line(&format!(
             "WARNING: {holder}/{credential} {verb} {what}. It takes effect at {} unless you veto it:\n  {}",
@@ -79,13 +82,15 @@ async fn waiting(context: &Context, client: &Client) -> Result<Vec<WaitingChange
     let mut changes = Vec::new();
     let version = info.policy.unwrap_or_default().pending_version;
     if version > 0 {
-        let (active, pending) = (client.policy(0).await?, client.policy(version).await?);
+        let active = client.policy(0).await?;
+        let pending = client.policy(version).await?;
         let parse = |bytes: &[u8]| Document::parse(bytes).map_err(Fail::invalid);
         if classify(&parse(&active.document)?, &parse(&pending.document)?).change == Change::Loosen
         {
             changes.extend(WaitingChange::loosening(&pending));
         }
     }
+
     let freeze = info.freeze.unwrap_or_default();
     if freeze.lifts_ms > 0 {
         let records = records(context).await.unwrap_or_default();
@@ -104,34 +109,37 @@ async fn records(context: &Context) -> Option<Vec<GovernanceRecord>> {
 /// the next version is a tightening, which replaces a waiting loosening.
 fn commands(context: &Context, version: Option<u64>, signer: Option<&PersonArgs>) -> Vec<String> {
     let word = |text: &str| shell_word(Path::new(text));
-    let by = match signer.and_then(|it| Some((it, it.key.as_deref()?))) {
-        Some((it, key)) => format!(
+    let by = match signer {
+        Some(PersonArgs { person, credential, key: Some(key), .. }) => format!(
             "--person {} --credential {} --signing-key {}",
-            word(&it.person),
-            word(&it.credential),
+            word(person),
+            word(credential),
             shell_word(key)
         ),
-        None => "--person NAME --credential NAME --signing-key FILE".to_owned(),
+        _ => "--person NAME --credential NAME --signing-key FILE".to_owned(),
     };
 
-    let lines = version.map_or_else(
-        || vec![format!("freeze {by}")],
-        |version| {
+    let lines = match version {
+        None => vec![format!("freeze {by}")],
+        Some(version) => {
             let name = format!("veto-{version}");
             vec![
                 format!("policy edit {name}.toml --no-editor"),
                 format!("policy sign {name}.toml {by} --out {name}.statement"),
                 format!("policy activate {name}.toml --statement {name}.statement"),
             ]
-        },
-    );
+        }
+    };
 
     let common = &context.common;
-    let cluster = (common.cluster != Path::new("cluster.toml")).then_some(&common.cluster);
-    let flags =
-        [("cluster", cluster), ("as", common.identity.as_ref()), ("trust", common.trust.as_ref())];
-    let flags =
-        flags.iter().filter_map(|(name, path)| Some(format!(" --{name} {}", shell_word((*path)?))));
-    let flags: String = flags.collect();
+    let mut flags = String::new();
+    if common.cluster != Path::new("cluster.toml") {
+        flags.push_str(&format!(" --cluster {}", shell_word(&common.cluster)));
+    }
+    for (name, path) in [("as", &common.identity), ("trust", &common.trust)] {
+        if let Some(path) = path {
+            flags.push_str(&format!(" --{name} {}", shell_word(path)));
+        }
+    }
     lines.iter().map(|line| format!("quorate {line}{flags}")).collect()
 }

@@ -50,7 +50,8 @@ impl<'d> FieldReader<'d> {
         function: Function,
         format: &'d Value,
     ) -> Function {
-        let types = function.signature.leaves().into_iter().map(|it| (it.path, it.kind)).collect();
+        let leaves = function.signature.leaves();
+        let types = leaves.into_iter().map(|leaf| (leaf.path, leaf.kind)).collect();
         let mut reader = Self { descriptor, chain, types, function };
         reader.read_group(format, "");
         reader.function
@@ -59,8 +60,8 @@ impl<'d> FieldReader<'d> {
     /// Reads the fields of a group whose own path is `prefix`.
     fn read_group(&mut self, group: &'d Value, prefix: &str) {
         for own in group.get("fields").and_then(Value::as_array).into_iter().flatten() {
-            let reference = own.get("$ref");
-            let field = FieldFormat { own, definition: reference.and_then(|it| self.resolve(it)) };
+            let definition = own.get("$ref").and_then(|reference| self.resolve(reference));
+            let field = FieldFormat { own, definition };
             let path = field.text("/path").map(|path| join(prefix, path));
             if own.get("fields").is_some() {
                 self.read_group(own, path.as_deref().unwrap_or(prefix));
@@ -85,7 +86,7 @@ impl<'d> FieldReader<'d> {
 
         let Some(kind) = self.types.get(path).cloned() else {
             let matters = matches!(format, "addressName" | "amount" | "tokenAmount");
-            if matters && !path.starts_with('@') || required.is_some() {
+            if (matters && !path.starts_with('@')) || required.is_some() {
                 self.omit(path, "is not a whole argument, so a rule cannot refer to it");
             }
             return;
@@ -99,7 +100,7 @@ impl<'d> FieldReader<'d> {
         }
 
         let types = field.get("/params/types").and_then(Value::as_array);
-        let is_token = |it: &Value| it == "token" || it == "collection";
+        let is_token = |kind: &Value| kind == "token" || kind == "collection";
         let meaning = match format {
             "addressName" if !types.is_some_and(|all| all.iter().take(8).all(is_token)) => {
                 Meaning::Account
@@ -124,24 +125,19 @@ impl<'d> FieldReader<'d> {
             return None;
         }
 
-        let native = field.get("/params/nativeCurrencyAddress").and_then(|it| self.resolve(it));
-        let native = native.map_or(&[][..], |it| {
-            it.as_array().map_or_else(|| std::slice::from_ref(it), Vec::as_slice)
-        });
-        let native =
-            native.iter().take(MAX_LENGTH).filter_map(|it| read_address(self.resolve(it)?));
-        let native: Vec<Address> = native.collect();
-
+        let native = self.native_addresses(field);
         let constant = self.resolve(source).and_then(read_address);
         let token = source.as_str().map(|token| join(prefix, token));
         let unit = match (constant, token) {
-            (Some(it), _) if native.contains(&it) || NATIVE_PLACEHOLDERS.contains(&it) => {
+            (Some(address), _)
+                if native.contains(&address) || NATIVE_PLACEHOLDERS.contains(&address) =>
+            {
                 Some(Unit::Native)
             }
-            (Some(address), _) => address.is_on(self.chain).then_some(Unit::Token(address)),
+            (Some(address), _) if address.is_on(self.chain) => Some(Unit::Token(address)),
             (None, Some(token)) if token == "@.to" => Some(Unit::Contract),
-            (None, Some(token)) if self.types.get(&token).is_some_and(|it| it == "address") => {
-                if native.iter().any(|it| !NATIVE_PLACEHOLDERS.contains(it)) {
+            (None, Some(token)) if self.types.get(&token).is_some_and(|kind| kind == "address") => {
+                if native.iter().any(|address| !NATIVE_PLACEHOLDERS.contains(address)) {
                     self.omit(
                         &token,
                         "has a value for the native coin that nodes take for a token",
@@ -149,13 +145,25 @@ impl<'d> FieldReader<'d> {
                 }
                 Some(Unit::Argument(token))
             }
-            (None, _) => None,
+            _ => None,
         };
 
         if unit.is_none() {
             self.omit(path, "has a token that is neither a whole argument nor a known address");
         }
         unit
+    }
+
+    /// Returns the token addresses that stand for the native coin in a field.
+    fn native_addresses(&self, field: FieldFormat<'d>) -> Vec<Address> {
+        let stated = field.get("/params/nativeCurrencyAddress");
+        let values = match stated.and_then(|value| self.resolve(value)) {
+            Some(Value::Array(values)) => values.as_slice(),
+            Some(single) => std::slice::from_ref(single),
+            None => &[],
+        };
+        let values = values.iter().take(MAX_LENGTH);
+        values.filter_map(|value| read_address(self.resolve(value)?)).collect()
     }
 
     /// Follows a reference into the descriptor (`$.`), or into one of its maps by chain id. Any
@@ -174,24 +182,12 @@ impl<'d> FieldReader<'d> {
 
     /// Converts the values of `mustMatch` to the notation of a rule's `fields`.
     fn values(&self, required: &'d Value, kind: &str) -> Option<Vec<String>> {
-        let all = self.resolve(required)?.as_array();
-        let all = all.filter(|all| (1..=MAX_LENGTH).contains(&all.len()))?;
-        let convert = |value| {
-            let value: &Value = self.resolve(value)?;
-            let text = match value {
-                Value::String(text) if text.len() <= MAX_LENGTH => text.clone(),
-                Value::Bool(_) | Value::Number(_) => value.to_string(),
-                _ => return None,
-            };
-            let bytes = text.strip_prefix("0x").and_then(|digits| hex::decode(digits).ok());
-            match (kind, kind.strip_prefix("bytes")) {
-                ("address", _) => read_address(value).map(|address| address.to_string()),
-                _ if kind.starts_with("uint") => Some(text.parse::<U256>().ok()?.to_string()),
-                (_, Some(len)) if !len.is_empty() && len.parse().ok() != Some(bytes?.len()) => None,
-                _ => (plain(&text) == text).then_some(text),
-            }
-        };
-        let mut values = all.iter().map(convert).collect::<Option<Vec<String>>>()?;
+        let all = self.resolve(required)?.as_array()?;
+        if !(1..=MAX_LENGTH).contains(&all.len()) {
+            return None;
+        }
+        let values = all.iter().map(|value| rule_value(self.resolve(value)?, kind));
+        let mut values = values.collect::<Option<Vec<String>>>()?;
         values.sort();
         values.dedup();
         Some(values)
@@ -200,6 +196,31 @@ impl<'d> FieldReader<'d> {
     fn omit(&mut self, path: &str, why: &str) {
         self.function.omissions.push(format!("{} {why}", plain(path)));
     }
+}
+
+/// Writes one value of an argument of this type as a rule does.
+fn rule_value(value: &Value, kind: &str) -> Option<String> {
+    let text = match value {
+        Value::String(text) if text.len() <= MAX_LENGTH => text.clone(),
+        Value::Bool(_) | Value::Number(_) => value.to_string(),
+        _ => return None,
+    };
+    if kind == "address" {
+        return read_address(value).map(|address| address.to_string());
+    }
+    if kind.starts_with("uint") {
+        return Some(text.parse::<U256>().ok()?.to_string());
+    }
+
+    if let Some(size) = kind.strip_prefix("bytes")
+        && !size.is_empty()
+    {
+        let bytes = hex::decode(text.strip_prefix("0x")?).ok()?;
+        if size.parse() != Ok(bytes.len()) {
+            return None;
+        }
+    }
+    if plain(&text) == text { Some(text) } else { None }
 }
 
 /// Returns a path as a rule writes it: from the root, and without the selectors of whole arrays.

@@ -1,44 +1,20 @@
 //! `quorate policy acknowledgements`: chooses the quorum that acknowledges each transfer.
 
 use quorate_policy::transfers::rounds::acknowledgement_quorum;
+use quorate_policy_editors::acknowledgements::Acknowledgements;
 
-use super::{
-    Draft,
-    editor::{Editor, string},
-};
+use super::Change;
 use crate::{
-    args::change::{Acknowledgements, PolicyAcknowledgementsArgs},
-    context::Context,
-    fail::Fail,
-    output::Reply,
+    args::change::PolicyAcknowledgementsArgs, context::Context, fail::Fail, output::Reply,
 };
-
-const KEY: &str = "acknowledgements";
 
 pub(in crate::verbs) async fn run(
     context: &Context,
     args: &PolicyAcknowledgementsArgs,
 ) -> Result<Reply, Fail> {
-    let draft = Draft::open(context, &args.change).await?;
-    draft.require_current_schema()?;
-    let edited = draft.edit(|editor| match args.quorum {
-        Acknowledgements::Majority if !draft.document.accepts_majority() => accept_majority(editor),
-        Acknowledgements::Strict if draft.document.accepts_majority() => {
-            editor.set(editor.root().key("ledger"), KEY, &string("strict"))
-        }
-        _ => Ok(()),
-    })?;
-    draft.finish(context, &args.change, edited, Vec::new()).await
-}
-
-/// Writes `acknowledgements = "majority"` into `[ledger]`.
-pub(super) fn accept_majority(editor: &mut Editor<'_>) -> Result<(), Fail> {
-    let root = editor.root();
-    let value = string("majority");
-    match root.key("ledger") {
-        ledger if ledger.exists() => editor.set(ledger, KEY, &value),
-        _ => editor.set(root, "ledger", &format!("{{ {KEY} = {value} }}")),
-    }
+    let change = Change::open(context, &args.change).await?;
+    let edited = Acknowledgements::from(args.quorum).apply(&change.draft)?;
+    change.finish(context, &args.change, edited).await
 }
 
 /// Returns a warning if strict transfers need all of these quota holders. `majority_command` is the

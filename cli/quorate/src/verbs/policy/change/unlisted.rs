@@ -7,16 +7,19 @@ use quorate_policy::{
     id::WalletId,
     wallet_selector::wallet_id,
 };
-
-use super::grants;
+use quorate_policy_editors::grants;
 
 const OWN_WALLETS: &str = "every recipient must be listed, even another wallet of this cluster";
 
 /// Returns the step that would allow later transfers to this recipient, if the initiator has a rule
 /// for the wallet and asset.
 pub(in crate::verbs) fn advice(document: &Document, status: &TransferStatus) -> Option<String> {
-    status.reasons.iter().find(|reason| reason.code == "no_rule")?;
-    let (to, asset) = (Address::parse(&status.recipient).ok()?, Asset::parse(&status.asset).ok()?);
+    if !status.reasons.iter().any(|reason| reason.code == "no_rule") {
+        return None;
+    }
+
+    let to = Address::parse(&status.recipient).ok()?;
+    let asset = Asset::parse(&status.asset).ok()?;
     let wallet = document.wallets().get(&WalletId::parse(wallet_id(&status.wallet)).ok()?)?;
     let rules = Vec::from_iter(grants::rules_of(document, wallet).filter(|rule| {
         let initiators = rule.matches.initiators.as_ref();

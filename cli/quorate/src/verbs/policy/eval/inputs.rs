@@ -38,7 +38,13 @@ impl WalletKeys for EvalKeys {
     fn public_key_at(&self, at: &[u32]) -> Option<Vec<u8>> {
         match self {
             Self::Package(key) => PackageKeys(key.package()).public_key_at(at),
-            Self::Single { path, public_key, .. } => (path == at).then(|| public_key.clone()),
+            Self::Single { path, public_key, .. } => {
+                if path == at {
+                    Some(public_key.clone())
+                } else {
+                    None
+                }
+            }
         }
     }
 }
@@ -77,7 +83,7 @@ pub(super) async fn collect(
         }
     };
 
-    restrictions.extend(client.restrictions().await?.into_iter().map(|it| it.restriction));
+    restrictions.extend(client.restrictions().await?.into_iter().map(|listed| listed.restriction));
     match keys {
         Some(keys) => Ok((keys, restrictions)),
         None => Ok((cluster_key(&client, intent).await?, restrictions)),
@@ -95,7 +101,8 @@ async fn cluster_key(client: &Client, intent: &Intent) -> Result<EvalKeys, Fail>
 }
 
 fn read_package(path: &Path, intent: &Intent) -> Result<EvalKeys, Fail> {
-    let (file, text) = (path.display(), bounded::read_text(path, bounded::CONFIG_FILE)?);
+    let file = path.display();
+    let text = bounded::read_text(path, bounded::CONFIG_FILE)?;
     let key = hex::decode(text.trim()).ok().and_then(|bytes| PublicKey::decode(&bytes).ok());
     let hint = "write it with `quorate key show KEY --package FILE`";
     match key {
@@ -120,9 +127,10 @@ fn single_key(
         (None, 32) => Scheme::Ed25519,
         (None, _) => Scheme::Ecdsa,
     };
+
     // The evaluation reports a wallet or child that the document lacks.
     let sender = resolve_sender(document, intent).ok();
-    if sender.as_ref().is_some_and(|it| it.child.or(it.to_child).is_some()) {
+    if sender.as_ref().is_some_and(|sender| sender.child.is_some() || sender.to_child.is_some()) {
         let message = "the intent names a deposit address, which --public-key cannot derive";
         return Err(Fail::new(Exit::Usage, message).hint("pass --package or --state instead"));
     }
@@ -138,8 +146,9 @@ fn read_restriction(path: &Path, document: &Document) -> Result<Restriction, Fai
                 "pass a restriction's file, as from `quorate tighten deny --out` or `quorate policy blocklist import --out`",
             )
         })?;
-    let target = (&restriction.cluster_id, &restriction.policy_id);
-    if target != (document.cluster_id(), document.policy_id()) {
+    if restriction.cluster_id != *document.cluster_id()
+        || restriction.policy_id != *document.policy_id()
+    {
         let message = format!("{file} restricts another cluster or policy");
         return Err(Fail::invalid(message).hint("check its cluster_id and policy_id"));
     }

@@ -15,6 +15,7 @@ use quorate_policy::{
     chain::{Address, Asset},
     id::MachineId,
 };
+use quorate_policy_editors::grants;
 
 use super::{
     keys::{NextKey, base_key, is_open, next_key},
@@ -23,7 +24,7 @@ use super::{
     summary::Summary,
     targets::SweepTarget,
 };
-use crate::{fail::Fail, verbs::policy::change::grants};
+use crate::fail::Fail;
 
 /// The part of the ceiling that a move leaves, so that the next deposit does not cause another.
 const KEPT: (u64, u64) = (3, 4);

@@ -8,44 +8,47 @@ use quorate_policy::{
     document::Document,
     id::WalletId,
 };
+use quorate_policy_editors::{Draft, EditError, import_abi};
 use serde_json::Value;
 
-use super::{Draft, import_into, print_rules, read_json};
-use crate::{args::import_abi::ImportAbiArgs, fail::Fail, output::Reply};
+use super::{read_with_includes, toml_reply};
+use crate::fail::Fail;
 
 /// The arguments of one import.
 #[derive(Debug)]
-pub struct AbiImport(ImportAbiArgs);
+pub struct AbiImport {
+    file: PathBuf,
+    chain: Chain,
+    import: import_abi::AbiImport,
+}
 
 impl AbiImport {
     #[must_use]
     pub const fn new(file: PathBuf, wallet: WalletId, chain: Chain, contract: Address) -> Self {
-        Self(ImportAbiArgs {
-            file,
+        let import = import_abi::AbiImport {
             wallet,
             contract: Some(contract),
             functions: Vec::new(),
             token: None,
             list: None,
             initiators: Vec::new(),
-            chain: Some(chain),
-            draft: None,
-            previous: None,
             widen_existing_rules: false,
-        })
+        };
+        Self { file, chain, import }
     }
 
     /// Returns the JSON reply with the rules of all functions.
     pub fn print(&self) -> Result<Value, Fail> {
-        print_rules(read_json(&self.0.file)?, &self.0).map(Reply::into_json)
+        let imported = self.import.rules(read_with_includes(&self.file)?, Some(self.chain))?;
+        Ok(toml_reply(&imported).into_json())
     }
 
     /// Returns `policy` with the rule of one function.
-    pub fn add_to(self, policy: &str, function: &str) -> Result<Document, Fail> {
-        let args = ImportAbiArgs { functions: vec![function.to_owned()], ..self.0 };
-        let draft = Draft::parse(policy.to_owned())?;
+    pub fn add_to(mut self, policy: &str, function: &str) -> Result<Document, Fail> {
+        self.import.functions = vec![function.to_owned()];
+        let draft = Draft::parse(policy.to_owned()).map_err(EditError::from)?;
 
-        let (_, edited) = import_into(&draft, read_json(&args.file)?, &args)?;
-        Ok(edited.document)
+        let (edited, _) = self.import.apply(&draft, read_with_includes(&self.file)?)?;
+        Ok(edited.document().clone())
     }
 }

@@ -1,0 +1,216 @@
+//! Edits a document without the CLI, and reads the result with the policy's own parser.
+
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+    document::{Document, PolicyHash, Rule, units::written::WrittenAmount},
+    id::WalletId,
+};
+
+use crate::{
+    ApprovalTerms, Draft, ErrorKind, HolderKey, Spending,
+    approver::{NewKey, Removal, Suspension},
+    asset::{NewToken, TokenContract},
+    conditions::DAY,
+    import_abi::{AbiImport, ContractFile},
+    limit::NewLimit,
+    service::{NamedKey, NewServices, Role, Service},
+    wallet::{Children, NewWallet, PaymentTerms, Purpose, RecipientList},
+};
+
+const TOKEN: &str = "0x1111111111111111111111111111111111111111";
+
+const HEAD: &str = r#"# Our policy.
+schema = 4
+policy_id = "main"
+version = 1
+cluster_id = "c-01"
+not_before = "2026-01-01T00:00:00Z"
+governance.tighten = { quorum = [{ group = "treasury", min = 1 }] }
+governance.loosen = { quorum = [{ group = "treasury", min = 2 }], delay = "24h" }
+governance.freeze = { any_of = ["treasury"] }
+governance.unfreeze = { quorum = [{ group = "treasury", min = 2 }], delay = "0s" }
+"#;
+
+fn public_key(seed: u8) -> [u8; 32] {
+    ed25519_dalek::SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes()
+}
+
+fn person(name: &str, seed: u8) -> String {
+    let key = hex::encode(public_key(seed));
+    format!(
+        "\n[[person]]\nid = '{name}'\ngroups = ['treasury']\ncredential = [{{ id = 'key', kind = 'ed25519', key = '{key}' }}]\n"
+    )
+}
+
+/// A policy with two approvers and a backend.
+fn policy() -> String {
+    let machine =
+        format!("\n[[machine]]\nid = 'backend'\nkey = '{}'\n", hex::encode(public_key(3)));
+    [HEAD, &person("alice", 1), &person("bob", 2), &machine].concat()
+}
+
+fn hot() -> WalletId {
+    "hot".parse().unwrap()
+}
+
+fn spending(daily_limit: &str, approve_above: &str) -> Spending {
+    Spending {
+        daily_limit: WrittenAmount::parse(daily_limit).unwrap(),
+        approve_above: WrittenAmount::parse(approve_above).unwrap(),
+        approval: ApprovalTerms::default(),
+        widen_existing_rules: false,
+    }
+}
+
+/// The second version, with the Ethereum wallet `hot`.
+fn with_wallet() -> Draft {
+    let terms = PaymentTerms {
+        spending: spending("5 ETH", "1 ETH"),
+        list: Some(RecipientList::default()),
+        coin: None,
+        children: Some(Children::BelowPath),
+        max_change_index: None,
+        max_fee: None,
+    };
+    let wallet = NewWallet {
+        name: hot(),
+        chain: Chain::Ethereum(1),
+        path: None,
+        initiators: Vec::new(),
+        purpose: Purpose::Payments(Box::new(terms)),
+    };
+    wallet.apply(&Draft::successor(policy().as_bytes()).unwrap(), [7; 32]).unwrap()
+}
+
+fn read(draft: &Draft) -> Document {
+    Document::parse(draft.text().as_bytes()).unwrap()
+}
+
+fn rule(draft: &Draft, id: &str) -> Rule {
+    read(draft).rules().iter().find(|rule| rule.id.as_str() == id).expect(id).clone()
+}
+
+#[test]
+fn a_new_wallet_has_a_limit_approvals_and_a_list() {
+    let draft = with_wallet();
+
+    assert!(draft.text().starts_with("# Our policy.\n"));
+    assert_eq!(read(&draft).prev_hash(), Some(&PolicyHash::of(policy().as_bytes())));
+    assert_eq!(read(&draft).wallets()[&hot()].key_id, [7; 32]);
+    assert_eq!(
+        rule(&draft, "hot-payouts").limits[0].max,
+        Some(Amount::from_u64(5 * 10_u64.pow(18)))
+    );
+    assert_eq!(rule(&draft, "hot-large").require[0].min, 2);
+    assert!(draft.notes.iter().any(|note| note.contains("list hot-recipients")));
+}
+
+#[test]
+fn a_new_limit_changes_only_its_amount() {
+    let draft = with_wallet();
+    let mut limit = NewLimit {
+        wallet: hot(),
+        amount: WrittenAmount::parse("8 ETH").unwrap(),
+        asset: None,
+        window: Some(DAY),
+        rules: Vec::new(),
+    };
+
+    let edited = limit.apply(&draft).unwrap();
+    assert_eq!(edited.text(), draft.text().replace("\"5 ETH\"", "\"8 ETH\""));
+    assert_eq!(edited.notes, draft.notes);
+
+    limit.wallet = "cold".parse().unwrap();
+    let error = limit.apply(&draft).unwrap_err();
+    assert_eq!(error.kind, ErrorKind::Invalid);
+    assert_eq!(error.hint.as_deref(), Some("its wallets are: hot"));
+}
+
+#[test]
+fn a_new_token_keeps_the_limit_on_the_coin_for_its_fees() {
+    let draft = with_wallet();
+    let token = NewToken {
+        name: "USDC".to_owned(),
+        wallet: hot(),
+        contract: Some(TokenContract { address: Address::parse(TOKEN).unwrap(), decimals: 6 }),
+        spending: spending("900 USDC", "100 USDC"),
+        like: None,
+        address_labels: Vec::new(),
+    };
+
+    let edited = token.apply(&draft).unwrap();
+    let limits = rule(&edited, "hot-usdc-payouts").limits;
+    assert_eq!(limits[0].max, Some(Amount::from_u64(900_000_000)));
+    assert_eq!(limits[1].asset, Some(Asset::Native));
+    assert_eq!(edited.check_schema(&draft), Ok(()));
+    assert_eq!(token.apply(&edited).unwrap_err().kind, ErrorKind::Conflict);
+}
+
+#[test]
+fn a_person_is_removed_only_if_the_quorums_can_still_be_met() {
+    let draft = Draft::parse(policy()).unwrap();
+    let carol = NewKey {
+        key: HolderKey::parse(&"carol".parse().unwrap(), "the form", &person("carol", 4)).unwrap(),
+        groups: vec!["treasury".parse().unwrap()],
+        new_groups: Vec::new(),
+        credential: None,
+        is_machine: false,
+    };
+    let mut removal =
+        Removal { holder: "bob".parse().unwrap(), credential: None, suspensions: Vec::new() };
+    assert!(removal.apply(&draft).unwrap_err().message.starts_with("a quorum could not be met"));
+
+    let draft = carol.apply(&draft).unwrap();
+    let people = Vec::from_iter(
+        read(&removal.apply(&draft).unwrap()).people().keys().map(ToString::to_string),
+    );
+    assert_eq!(people, ["alice", "carol"]);
+
+    removal
+        .suspensions
+        .push(Suspension { holder: "carol".to_owned(), credential: "key".to_owned() });
+    assert_eq!(removal.apply(&draft).unwrap_err().kind, ErrorKind::Conflict);
+}
+
+#[test]
+fn a_sweeper_needs_the_main_address() {
+    let draft = with_wallet();
+    let sweeper = Service {
+        origin: "the fragment".to_owned(),
+        cluster_id: draft.document().cluster_id().clone(),
+        role: Role::Sweeper,
+        identity: NamedKey { id: "sweeper".parse().unwrap(), key: public_key(5) },
+        chains: Vec::new(),
+        top_up: None,
+    };
+    let mut services = NewServices { services: vec![sweeper], ..NewServices::default() };
+    assert_eq!(services.apply(&draft).unwrap_err().kind, ErrorKind::MissingMainAddress(hot()));
+
+    services.main_addresses.insert(hot(), TOKEN.to_owned());
+    let edited = services.apply(&draft).unwrap();
+    assert_eq!(rule(&edited, "hot-sweeper").limits[1], rule(&edited, "hot-payouts").limits[0]);
+    assert_eq!(services.apply(&edited).unwrap().text(), edited.text());
+}
+
+#[test]
+fn a_descriptor_needs_its_includes() {
+    let import = AbiImport {
+        wallet: hot(),
+        contract: Some(Address::parse(TOKEN).unwrap()),
+        functions: Vec::new(),
+        token: None,
+        list: None,
+        initiators: Vec::new(),
+        widen_existing_rules: false,
+    };
+    let descriptor = || ContractFile::parse("main.json", r#"{"includes": "base.json"}"#).unwrap();
+    assert!(import.apply(&with_wallet(), descriptor()).unwrap_err().message.contains("base.json"));
+
+    let mut file = descriptor();
+    assert_eq!(file.next_include(), Ok(Some("base.json")));
+    file.include("base.json", r#"{"display": {"formats": {"poke(uint256 id)": {}}}}"#).unwrap();
+    let (edited, imported) = import.apply(&with_wallet(), file).unwrap();
+    assert_eq!(imported.rules.len(), 1);
+    assert!(rule(&edited, "hot-poke").matches.selectors.is_specified());
+}
