@@ -6,26 +6,11 @@
 use std::time::Duration;
 
 use quorate_chain_access::tokens::covers;
-use quorate_client::{
-    Transfer,
-    transfer::{quotes::default_fee_cap, sweeps::written_amount},
-};
+use quorate_client::{Transfer, transfer::{quotes::default_fee_cap, sweeps::written_amount}};
 use quorate_clock::wall_ms;
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Kind, implementation},
-    document::{Destinations, Effect, Rule},
-    id::MachineId,
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, Kind, implementation}, document::{Destinations, Effect, Rule}, id::MachineId};
 
-use super::{
-    SweepError,
-    keys::{NextKey, base_key, is_open, next_key},
-    pass::Pass,
-    spending::list_all,
-    summary::{Summary, SweepKind},
-    targets::SweepTarget,
-};
+use super::{SweepError, keys::{NextKey, base_key, is_open, next_key}, pass::Pass, spending::list_all, summary::{Summary, SweepKind}, targets::SweepTarget};
 
 /// The part of the ceiling that a move leaves, so that the next deposit does not cause another.
 const KEPT_QUARTERS: u64 = 3;

@@ -1,299 +1,160 @@
-//! `quorate wallet add`.
+//! `quorate wallet add`, `wallet asset add` and `wallet limit set`.
 
-use std::collections::BTreeSet;
-
-use quorate_client::{PublicKey, keys};
-use quorate_policy::{
-    chain::{Asset, Chain, Kind, implementation},
-    document::{Document, Scope, address_list::ListId, relayer::is_top_up_machine, units::Units},
-    rule_keys::rule_keys,
+use quorate_client::PublicKey;
+use quorate_policy::chain::{Chain, implementation};
+use quorate_policy_editors::{
+    ApprovalTerms, Draft, EditError, Spending,
+    asset::{NewToken, TokenContract},
+    limit::NewLimit,
+    listed,
+    wallet::{Children, NewWallet, PaymentTerms, Purpose, RecipientList},
 };
-use quorate_proto::states::{KeyStatus, Stateful as _};
-use serde_json::Value;
 
-use super::{
-    Draft, change_bound, coin,
-    editor::{Editor, NewTable, array, string, strings},
-    grants, listed, max_fee, quorums, service,
-    spending::{self, Conditions, DAY, DEFAULT_APPROVALS, Payments},
-};
+use super::{Change, service};
 use crate::{
-    args::change::WalletAddArgs,
+    args::change::{AssetAddArgs, LimitSetArgs, SpendingArgs, WalletAddArgs},
     context::Context,
-    fail::{Exit, Fail},
-    output::{Reply, printable},
+    fail::Fail,
+    output::Reply,
     sample,
+    verbs::policy::wallet_keys::{ConfirmedKey, confirmed_key},
 };
 
-pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Result<Reply, Fail> {
-    let mut draft = Draft::open(context, &args.change).await?;
-    draft.require_current_schema()?;
+pub(in crate::verbs) async fn add(context: &Context, args: &WalletAddArgs) -> Result<Reply, Fail> {
+    let mut change = Change::open(context, &args.change).await?;
     // The commented example would only mislead next to a real wallet.
-    draft.text = draft.text.replacen(sample::TEMPLATE, "", 1);
-    let name = &args.name;
-    if draft.document.wallets().contains_key(name) {
-        return Err(Fail::new(Exit::Conflict, format_args!("wallet {name} exists already")).hint(
-            "choose another name, or change it with `quorate wallet limit set` or `quorate wallet asset add`",
-        ));
-    }
+    let text = change.draft.text().replacen(sample::TEMPLATE, "", 1);
+    change.draft = Draft::parse(text).map_err(EditError::from)?;
 
-    match (implementation(args.chain.family()).decodes_effects(), args.daily_count) {
-        (true, None) => {}
-        (false, Some(count)) => return add_opaque(context, draft, args, count).await,
-        (true, Some(_)) => {
-            return Err(Fail::new(Exit::Usage, "--daily-count is only for opaque wallets")
-                .hint("pass --daily-limit and --approve-above instead"));
+    let wallet = new_wallet(args);
+    wallet.check(&change.draft)?;
+    let mut edited = wallet.apply(&change.draft, key_id(context, args).await?)?;
+    if matches!(wallet.purpose, Purpose::Payments(_)) {
+        edited = service::add_founding_relayer(context, edited, &wallet)?;
+    }
+    Ok(change.finish(context, &args.change, edited).await?.field("list", wallet.list_name().into()))
+}
+
+fn new_wallet(args: &WalletAddArgs) -> NewWallet {
+    let purpose = match args.daily_count {
+        Some(daily_count) => {
+            Purpose::Messages { daily_count, approval: spending(&args.spending).approval }
         }
-        (false, None) => {
-            return Err(Fail::new(Exit::Usage, "no amount is known for an opaque wallet")
-                .hint("replace --daily-limit and --approve-above with --daily-count N"));
-        }
-    }
-
-    // The amounts can be read only once the policy names the coin.
-    let (named, coin_note) = coin::name(&draft, args)?.unzip();
-    let named = named.as_ref().unwrap_or(&draft);
-    let document = &named.document;
-
-    let list = args.list.clone().unwrap_or_else(|| format!("{name}-recipients"));
-    let list = (!args.any_recipient).then(|| ListId::parse(&list)).transpose();
-    let list = list.map_err(|e| Fail::invalid(format_args!("--list: {e}")))?;
-    let to = list.as_ref().map(|list| NewTable::default().with("list", string(list)).inline());
-
-    let units = Units::of_chain(document, args.chain);
-    let matches = NewTable::default()
-        .with("wallet", string(name))
-        .with("kind", string(Kind::Transfer))
-        .with("to", to.unwrap_or_else(|| string("any")))
-        .with("initiator", initiators(document, args)?);
-    let payments = Payments {
-        prefix: name.to_string(),
-        asset: Asset::Native,
-        matches,
-        like: Vec::new(),
-        large: Conditions::default(),
+        None => Purpose::Payments(Box::new(payment_terms(args))),
     };
-    let rules = payments.rules(document, &units, &args.spending)?;
+    NewWallet {
+        name: args.name.clone(),
+        chain: args.chain,
+        path: args.path.clone(),
+        initiators: args.initiators.clone(),
+        purpose,
+    }
+}
 
-    let max_fee = max_fee(&units, args)?;
-    let (max_change_index, change_note) = change_bound::choose(args)?.unzip();
-    let wallet = NewTable::default()
-        .with("id", string(name))
-        .with("key_id", string(key_id(context, args).await?))
-        .with_optional("path", args.path.as_ref().map(string))
-        .with_optional("children", children(args).map(string))
-        .with_optional("max_change_index", max_change_index.map(|index| index.to_string()))
-        .with("chain", string(args.chain))
-        .with("kinds", strings([Kind::Transfer]))
-        .with("max_fee", max_fee);
-
-    let edited = named.edit(|editor| {
-        editor.add_tables(editor.root(), "wallet", &[wallet])?;
-        list.iter().try_for_each(|list| add_list(editor, document, list, args))?;
-        editor.add_tables(editor.root(), "rule", &rules)
-    })?;
-    spending::check((&draft, &edited), name, &args.spending)?;
-
-    let note = match &list {
-        Some(list) => format!(
-            "wallet {name} pays only addresses in list {list}; once this change is in force, add them with `quorate address add`"
-        ),
-        None => spending::any_recipient_note(name, &args.spending),
+fn payment_terms(args: &WalletAddArgs) -> PaymentTerms {
+    let list = RecipientList {
+        name: args.list.clone(),
+        approvals: args.list_approvals,
+        delay: args.list_delay,
     };
-    let gate = document.gate().filter(|gate| !gate.covers(name));
-    let unscreened =
-        gate.map(|gate| format!("risk gate {} does not screen this wallet", gate.id()));
-    let notes = [coin_note, Some(note), change_note, unscreened];
-    let mut notes = Vec::from_iter(notes.into_iter().flatten());
-
-    let budgets =
-        rule_keys(document).filter(|keys| keys.part == "budget" && keys.wallets.is_some());
-    notes.extend(budgets.map(|keys| format!("budget {} does not cover this wallet", keys.id)));
-
-    let edited = service::add_founding_relayer(context, edited, name, &mut notes)?;
-    let reply = draft.finish(context, &args.change, edited, notes).await?;
-    Ok(reply.field("list", list.as_ref().map(ListId::as_str).into()))
-}
-
-/// Adds an opaque wallet, with one rule that asks for approvals of every message.
-async fn add_opaque(
-    context: &Context,
-    draft: Draft,
-    args: &WalletAddArgs,
-    daily_count: u32,
-) -> Result<Reply, Fail> {
-    let (name, document) = (&args.name, &draft.document);
-    let matches = NewTable::default()
-        .with("wallet", string(name))
-        .with("initiator", initiators(document, args)?);
-    let limit = NewTable::default()
-        .with("scope", string(Scope::Wallet.as_str()))
-        .with("window", string(DAY))
-        .with("count", daily_count);
-    let rule = NewTable::default()
-        .with("id", string(format_args!("{name}-messages")))
-        .with("effect", string("allow"))
-        .with("match", matches.inline())
-        .with("limits", array([limit.inline()]));
-    let rule = Conditions::default().with_flags(document, &args.spending)?.add_to(rule);
-
-    let wallet = NewTable::default()
-        .with("id", string(name))
-        .with("key_id", string(key_id(context, args).await?))
-        .with_optional("path", args.path.as_ref().map(string))
-        .with("chain", string(args.chain))
-        .with("kinds", strings(implementation(args.chain.family()).info().kinds));
-
-    let edited = draft.edit(|editor| {
-        editor.add_tables(editor.root(), "wallet", &[wallet])?;
-        editor.add_tables(editor.root(), "rule", &[rule])
-    })?;
-    quorums::check_added(document, &edited.document)?;
-
-    let note = format!(
-        "wallet {name} signs any bytes that its approvers accept: no amount or recipient is verified, and its key can never serve a decoded wallet"
-    );
-    let reply = draft.finish(context, &args.change, edited, vec![note]).await?;
-    Ok(reply.field("list", Value::Null))
-}
-
-/// Returns the range of deposit addresses. The default lies where Bitcoin wallets have their
-/// receiving addresses, which suits the other chains too.
-fn children(args: &WalletAddArgs) -> Option<String> {
-    let default = || format!("{}/0/*", args.path.as_deref().unwrap_or("m"));
-    let given = args.children.as_ref().map(ToString::to_string);
-    given.or_else(|| args.deposit_addresses.then(default))
-}
-
-/// Returns the initiators of the new rules. A sweeper can look like a backend, so among several
-/// machines the default is only one that already makes payments.
-fn initiators(document: &Document, args: &WalletAddArgs) -> Result<String, Fail> {
-    let all = || document.machines().keys().filter(|id| !is_top_up_machine(document, id.as_str()));
-    let machines = Vec::from_iter(all().filter(|id| !grants::is_sweeper_or_gas(document, id)));
-    match (args.initiators.is_empty(), machines.as_slice()) {
-        (false, _) => Ok(strings(BTreeSet::from_iter(&args.initiators))),
-        (true, [only]) if all().count() == 1 || grants::makes_payments(document, only) => {
-            Ok(strings([only]))
-        }
-        (true, _) => {
-            Err(Fail::new(Exit::Usage, "pass --initiator to say who may request payments").hint(
-                format_args!(
-                    "the policy's machines are: {}; `quorate approver add` adds a backend's key",
-                    listed(all())
-                ),
-            ))
-        }
-    }
-}
-
-fn max_fee(units: &Units<'_>, args: &WalletAddArgs) -> Result<String, Fail> {
-    if let Some(written) = &args.max_fee {
-        spending::resolve(units, "--max-fee", written, Asset::Native)?;
-        return Ok(string(written));
-    }
-    let Some(default) = max_fee::default_for(args.chain) else {
-        return Err(Fail::new(
-            Exit::Usage,
-            format_args!("--max-fee is required on {}", args.chain),
-        )
-        .hint("pass about ten times the usual fee of a token transfer on that chain"));
+    let children = match &args.children {
+        Some(range) => Some(Children::Range(range.clone())),
+        None if args.deposit_addresses => Some(Children::BelowPath),
+        None => None,
     };
-    Ok(spending::coin_amount(units, default))
+    PaymentTerms {
+        spending: spending(&args.spending),
+        list: if args.any_recipient { None } else { Some(list) },
+        coin: args.coin.clone(),
+        children,
+        max_change_index: args.max_change_index,
+        max_fee: args.max_fee.clone(),
+    }
 }
 
-/// Creates the list, or makes an existing one cover the wallet's coin.
-fn add_list(
-    editor: &mut Editor<'_>,
-    document: &Document,
-    id: &ListId,
-    args: &WalletAddArgs,
-) -> Result<(), Fail> {
-    let Some(list) = document.address_lists().get(id) else {
-        let add = NewTable::default()
-            .with("group", string(spending::group(document, &args.spending)?))
-            .with("min", args.list_approvals.unwrap_or(DEFAULT_APPROVALS));
-        let list = NewTable::default()
-            .with("id", string(id))
-            .with("chains", strings([args.chain]))
-            .with("assets", strings([Asset::Native]))
-            .with("add", add.inline())
-            .with("delay", string(args.list_delay.unwrap_or(DAY)));
-        return editor.add_tables(editor.root(), "address_list", &[list]);
-    };
-
-    let differs = args.list_approvals.is_some_and(|min| min != list.add.min)
-        || args.list_delay.is_some_and(|delay| delay != list.delay);
-    if differs {
-        let message = format!("address list {id} exists, with other approvals or another delay");
-        return Err(Fail::new(Exit::Conflict, message)
-            .hint("omit --list-approvals and --list-delay, or name a new list"));
+fn spending(args: &SpendingArgs) -> Spending {
+    Spending {
+        daily_limit: args.daily_limit.clone(),
+        approve_above: args.approve_above.clone(),
+        approval: ApprovalTerms {
+            approvals: args.approvals,
+            group: args.group.clone(),
+            delay: args.delay,
+        },
+        widen_existing_rules: args.widen_existing_rules,
     }
-
-    let table = editor.root().key("address_list").find(id.as_str());
-    if !list.chains.contains(&args.chain) {
-        editor.add_value(table.key("chains"), string(args.chain))?;
-    }
-    if !list.assets.contains(&Asset::Native) {
-        editor.add_value(table.key("assets"), string(Asset::Native))?;
-    }
-    Ok(())
 }
 
-/// Returns the key's id in hexadecimal. A name counts only if a threshold of nodes have signed that
+/// Returns the id of the wallet's key. A name counts only if a threshold of nodes have signed that
 /// it belongs to that key, so the coordinator cannot substitute another.
-async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<String, Fail> {
+async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<[u8; 32], Fail> {
     let name = args.from_key.as_deref().unwrap_or_else(|| args.name.as_str());
-    if name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return Ok(name.to_ascii_lowercase());
+    let mut id = [0; 32];
+    if hex::decode_to_slice(name, &mut id).is_ok() {
+        return Ok(id);
     }
+
     let hint = "`quorate key list` shows the keys; without an approver's or operator's certificate or the coordinator, pass the key's id with --from-key";
-    let (key, is_imported) = confirmed_key(context, name, hint).await?;
+    let ConfirmedKey { key, is_imported } = confirmed_key(context, name, hint).await?;
     check_scheme(name, &key, args.chain)?;
     if is_imported && !implementation(args.chain.family()).decodes_effects() {
         let message = format!("key {name} was imported, so nodes sign no opaque message with it");
         return Err(Fail::invalid(message).hint("generate a new key with `quorate key create`"));
     }
-    Ok(hex::encode(key.id()))
-}
-
-/// Fetches an active key that a threshold of nodes confirm, by its name or its whole id, and
-/// whether it was imported. `hint` follows a failed lookup.
-pub(in crate::verbs::policy) async fn confirmed_key(
-    context: &Context,
-    name: &str,
-    hint: &str,
-) -> Result<(PublicKey, bool), Fail> {
-    let lookup = async {
-        let client = context.connect("operator").await?;
-        let info = client.key(name).await?;
-        Ok::<_, Fail>((keys::confirmed_by(client.cluster(), &info).len(), client, info))
-    };
-    let (confirmations, client, info) = lookup.await.map_err(|fail| fail.hint(hint))?;
-    let threshold = client.cluster().threshold;
-    if !info.is(KeyStatus::Active) {
-        let state = printable(&info.state);
-        return Err(Fail::invalid(format_args!("key {name} is not active: it is {state}")));
-    }
-    if confirmations < usize::from(threshold) {
-        let message =
-            format!("only {confirmations} of the {threshold} required nodes confirm key {name}");
-        return Err(Fail::new(Exit::Unavailable, message).hint(
-            "start the nodes and run the command again; if this persists, suspect the coordinator",
-        ));
-    }
-    Ok((PublicKey::decode(&info.public_package)?, info.imported))
+    Ok(key.id())
 }
 
 fn check_scheme(name: &str, key: &PublicKey, chain: Chain) -> Result<(), Fail> {
     let family = implementation(chain.family());
     let mut schemes = Vec::from_iter(family.info().schemes.iter().map(|scheme| scheme.as_str()));
-    // An opaque chain is named after its only scheme.
-    schemes.retain(|it| family.decodes_effects() || family.parse_network(it) == Some(chain));
+    if !family.decodes_effects() {
+        // An opaque chain is named after its only scheme.
+        schemes.retain(|scheme| family.parse_network(scheme) == Some(chain));
+    }
     if schemes.contains(&key.scheme()) {
         return Ok(());
     }
+
     let message =
         format!("key {name} has the scheme {}, which cannot sign for {chain}", key.scheme());
     let schemes = listed(schemes);
     Err(Fail::invalid(message).hint(format_args!("use a key with one of these schemes: {schemes}")))
+}
+
+pub(in crate::verbs) async fn add_asset(
+    context: &Context,
+    args: &AssetAddArgs,
+) -> Result<Reply, Fail> {
+    let contract = match (args.token, args.decimals) {
+        (Some(address), Some(decimals)) => Some(TokenContract { address, decimals }),
+        _ => None,
+    };
+    let token = NewToken {
+        name: args.name.clone(),
+        wallet: args.wallet.clone(),
+        contract,
+        spending: spending(&args.spending),
+        like: args.like.clone(),
+        address_labels: args.recipients.clone(),
+    };
+    let change = Change::open(context, &args.change).await?;
+    let edited = token.apply(&change.draft)?;
+
+    let asset = token.asset(edited.document(), edited.wallet(&args.wallet)?.chain)?;
+    Ok(change.finish(context, &args.change, edited).await?.field("asset", asset.to_string().into()))
+}
+
+pub(in crate::verbs) async fn set_limit(
+    context: &Context,
+    args: &LimitSetArgs,
+) -> Result<Reply, Fail> {
+    let limit = NewLimit {
+        wallet: args.wallet.clone(),
+        amount: args.amount.clone(),
+        asset: args.asset,
+        window: if args.per_payment { None } else { Some(args.window) },
+        rules: args.rules.clone(),
+    };
+    let change = Change::open(context, &args.change).await?;
+    change.finish(context, &args.change, limit.apply(&change.draft)?).await
 }
