@@ -5,12 +5,26 @@
 
 use std::time::Duration;
 
-use quorate_chain_access::tokens::covers;
-use quorate_client::{Transfer, transfer::{quotes::default_fee_cap, sweeps::written_amount}};
+use quorate_client::{
+    Transfer,
+    transfer::{quotes::default_fee_cap, sweeps::written_amount},
+};
 use quorate_clock::wall_ms;
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Kind, implementation}, document::{Destinations, Effect, Rule}, id::MachineId};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    id::MachineId,
+};
+use quorate_policy_editors::grants;
 
-use super::{SweepError, keys::{NextKey, base_key, is_open, next_key}, pass::Pass, spending::list_all, summary::{Summary, SweepKind}, targets::SweepTarget};
+use super::{
+    SweepError,
+    keys::{NextKey, base_key, is_open, next_key},
+    pass::Pass,
+    spending::list_all,
+    summary::{Summary, SweepKind},
+    targets::SweepTarget,
+};
 
 /// The part of the ceiling that a move leaves, so that the next deposit does not cause another.
 const KEPT_QUARTERS: u64 = 3;
@@ -80,40 +94,14 @@ impl Pass {
     fn vault_of(&self, target: &SweepTarget) -> Result<Address, SweepError> {
         let id = &self.initiator.id;
         let sweeper = MachineId::parse(id).map_err(SweepError::invalid)?;
-        let found =
-            self.policy.rules().iter().find_map(|rule| allowed_vault(rule, &sweeper, target));
-        found.ok_or_else(|| {
+        let mut moves = grants::vault_moves(&self.policy, &target.wallet, &sweeper);
+        let found = moves.find(|(rule, _)| grants::moves(rule, &target.wallet, target.asset));
+        found.map(|(_, vault)| vault).ok_or_else(|| {
             SweepError::Invalid(format!(
                 "no rule lets {id} move this asset to a vault; add the sweeper again with `quorate relayer add`"
             ))
         })
     }
-}
-
-/// Returns the vault of a rule that lets the sweeper pay the target's asset to it, and to nobody
-/// else.
-fn allowed_vault(rule: &Rule, sweeper: &MachineId, target: &SweepTarget) -> Option<Address> {
-    let SweepTarget { wallet, asset, .. } = target;
-    let matches = &rule.matches;
-    let Destinations::Addresses(recipients) = &matches.to else { return None };
-    let vault = *recipients.first()?;
-
-    let pays_only_vault = recipients.len() == 1 && wallet.vaults.contains(&vault);
-    let names_sweeper =
-        matches.initiators.iter().flatten().any(|id| id.as_str() == sweeper.as_str());
-    let allows_wallet = rule.effect == Effect::Allow
-        && covers(rule, wallet)
-        && implementation(wallet.chain.family()).decodes_effects();
-    let allows_asset = matches.assets.as_ref().is_none_or(|assets| assets.contains(asset));
-    let allows_kind = wallet.kinds.iter().any(|kind| {
-        kind.moves(asset)
-            && !matches!(kind, Kind::Message | Kind::TypedData)
-            && (*kind == Kind::ContractCall) == matches.selectors.is_specified()
-            && matches.kinds.as_ref().is_none_or(|kinds| kinds.contains(kind))
-    });
-
-    (pays_only_vault && names_sweeper && allows_wallet && allows_asset && allows_kind)
-        .then_some(vault)
 }
 
 #[cfg(test)]

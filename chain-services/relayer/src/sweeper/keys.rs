@@ -6,7 +6,7 @@
 //! paying.
 
 use quorate_client::{Client, Error, Fix, TransferState, TransferStatus};
-use sha2::{Digest as _, Sha256};
+use quorate_formats::payouts::derived_key;
 
 use super::summary::SkipReason;
 
@@ -26,11 +26,7 @@ pub(super) enum NextKey {
 /// releases must derive the same, or an upgrade repeats the day's sweeps.
 pub(super) fn base_key(account: &str, asset: &str, rows: &str, now_ms: u64) -> String {
     let day = (now_ms / DAY_MS).to_string();
-    let mut hash = Sha256::new();
-    for field in [account, asset, rows, &day] {
-        hash.update(Sha256::digest(field));
-    }
-    format!("sweep/{:.32}", hex::encode(hash.finalize()))
+    derived_key("sweep", &[account, asset, rows, &day])
 }
 
 /// Returns the first unused key with this base, or the reason against another sweep.
