@@ -12,11 +12,18 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// The name under which the protocol reports the whole server.
 const SERVER: &str = "";
 
+/// What the coordinator can do at present.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Accepts {
+    payments: bool,
+    administration: bool,
+}
+
 /// The statuses of the gRPC health service.
 pub(crate) struct GrpcHealth {
     reporter: HealthReporter,
-    /// Payments and administration, as last published. Watchers are woken by every update.
-    published: Option<(bool, bool)>,
+    /// Saves needless updates, each of which wakes all watchers.
+    published: Option<Accepts>,
 }
 
 impl GrpcHealth {
@@ -26,7 +33,9 @@ impl GrpcHealth {
 
     /// Publishes the engine's state if it has changed.
     pub(crate) async fn update(&mut self, supervisor: &Supervisor) {
-        self.publish(supervisor.accepts_payments(), supervisor.accepts_administration()).await;
+        let payments = supervisor.accepts_payments();
+        let administration = supervisor.accepts_administration();
+        self.publish(Accepts { payments, administration }).await;
     }
 
     /// Keeps the statuses up to date; never returns.
@@ -39,24 +48,25 @@ impl GrpcHealth {
 
     /// Reports every service as not serving.
     pub(crate) async fn shut_down(&mut self) {
-        self.publish(false, false).await;
+        self.publish(Accepts { payments: false, administration: false }).await;
     }
 
-    async fn publish(&mut self, payments: bool, administration: bool) {
-        if self.published == Some((payments, administration)) {
+    async fn publish(&mut self, accepts: Accepts) {
+        if self.published == Some(accepts) {
             return;
         }
+
         // A call that is cancelled halfway must not hide the next one.
         self.published = None;
         for (service, is_serving) in [
-            (SERVER, payments),
-            (quorate_server::SERVICE_NAME, payments),
-            (operator_server::SERVICE_NAME, administration),
+            (SERVER, accepts.payments),
+            (quorate_server::SERVICE_NAME, accepts.payments),
+            (operator_server::SERVICE_NAME, accepts.administration),
         ] {
             let status =
                 if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing };
             self.reporter.set_service_status(service, status).await;
         }
-        self.published = Some((payments, administration));
+        self.published = Some(accepts);
     }
 }

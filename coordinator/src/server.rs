@@ -5,7 +5,7 @@
 //! has lost, so there is no other way to recover. The configuration, the cluster file, the clock
 //! and the two listening sockets last as long as the process.
 
-use std::{future::Future, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
+use std::{net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
 use quorate_coordinator_engine::{clock, error::RunError};
 use quorate_coordinator_store::store::{

@@ -7,7 +7,7 @@
 //! initiators, votes and governance actions by approvers. Any admitted caller may read any request
 //! by its id, since approvers have to; an id that this coordinator lacks is always `UNKNOWN`.
 
-use std::{borrow::Borrow, future::Future, sync::Arc};
+use std::{borrow::Borrow, fmt::Display, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use quorate_policy::{cluster::ClusterFile, governance::Installed};
@@ -94,6 +94,15 @@ impl Caller {
     }
 }
 
+fn malformed(message: impl Display, hint: &str) -> Failure {
+    Failure::new(FailureCode::Malformed, message.to_string()).hint(hint)
+}
+
+/// Reads an optional text of a message, which is empty if it is not given.
+fn non_empty(text: String) -> Option<String> {
+    if text.is_empty() { None } else { Some(text) }
+}
+
 fn other_role() -> Failure {
     Failure::new(
         FailureCode::NotAuthorised,
@@ -174,8 +183,9 @@ impl Api {
         }
         self.calls.check(&caller.account)?;
         self.check_not_removed(caller)?;
-        if let (RoleKind::Client, Account::Certificate(_), Some(name)) =
-            (caller.role, caller.account, &caller.name)
+        if caller.role == RoleKind::Client
+            && matches!(caller.account, Account::Certificate(_))
+            && let Some(name) = &caller.name
         {
             self.certificate_names.note_call(name);
         }
@@ -215,12 +225,11 @@ impl Api {
     /// Returns whether a name is that of a person in the policy in force or, while there is none,
     /// of a first governor.
     fn is_approver(&self, name: &str) -> bool {
-        match self.engine.governance.policy() {
-            Ok(policy) => policy.document().voter(name).is_some_and(|voter| voter.is_person()),
-            Err(_) => {
-                self.engine.cluster.genesis.governors.iter().any(|it| it.person.as_str() == name)
-            }
-        }
+        let Ok(policy) = self.engine.governance.policy() else {
+            let governors = &self.engine.cluster.genesis.governors;
+            return governors.iter().any(|governor| governor.person.as_str() == name);
+        };
+        policy.document().voter(name).is_some_and(|voter| voter.is_person())
     }
 
     fn admit_caller(&self, extensions: &Extensions) -> Result<Calls, Failure> {
@@ -243,16 +252,15 @@ impl Api {
         &self,
         call: BoxFuture<'static, Result<T, E>>,
     ) -> Result<T, E> {
-        let ended = self.tasks.spawn_with_output(call).await;
-        let recorder = self.recorder();
-        ended
-            .map_err(|_| {
-                Failure::new(
-                    FailureCode::Internal,
-                    "the call failed unexpectedly; see the coordinator's log",
-                )
-            })?
-            .inspect_err(|error| recorder.note_folded(recorder.refusal(error.borrow())))
+        let Ok(result) = self.tasks.spawn_with_output(call).await else {
+            let message = "the call failed unexpectedly; see the coordinator's log";
+            return Err(Failure::new(FailureCode::Internal, message).into());
+        };
+        if let Err(error) = &result {
+            let recorder = self.recorder();
+            recorder.note_folded(recorder.refusal(error.borrow()));
+        }
+        result
     }
 
     /// Takes one of the slots for callers that watch for changes.

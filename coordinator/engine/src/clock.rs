@@ -4,7 +4,6 @@
 //! state is global to the process. While the clock is not trusted, timers follow the boot clock, no
 //! request is accepted and nothing is signed: see `check_trusted`.
 
-use parking_lot::Mutex;
 use std::{
     fs,
     io::{self, Read as _},
@@ -13,6 +12,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use quorate_clock::{
     Clock, ClockCheckpoint, ClockFault, ClockLimits, ClockSample, RoundedDuration, Wait, Witnesses,
     check_namespace,
@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 const SAVE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Upper bound on the size of a checkpoint file, in bytes.
-const MARK_BYTES: u64 = 256;
+const MAX_CHECKPOINT_BYTES: u64 = 256;
 
 /// The clock state and the times reported by nodes.
 struct Guard {
@@ -35,34 +35,34 @@ struct Guard {
     boot: [u8; 16],
     witnesses: Witnesses,
     /// Number of nodes needed to confirm a time.
-    enough: u16,
+    confirmations: u16,
 }
 
 static GUARD: Mutex<Option<Guard>> = Mutex::new(None);
 
 impl Guard {
-    fn new(stored: Option<ClockCheckpoint>, reading: ClockSample, enough: u16) -> Self {
+    fn new(stored: Option<ClockCheckpoint>, reading: ClockSample, confirmations: u16) -> Self {
         Self {
             clock: Clock::resume(ClockLimits::default(), stored, reading),
             boot: reading.boot,
             witnesses: Witnesses::default(),
-            enough,
+            confirmations,
         }
     }
 
     /// Returns the time, or an estimate while the wall clock is not trusted.
     fn now(&mut self, reading: ClockSample) -> u64 {
-        let waited = self.clock.wait().is_some();
-        let others_ms = self.witnesses.time(self.enough, reading.boot_ms);
+        let was_waiting = self.clock.wait().is_some();
+        let others_ms = self.witnesses.time(self.confirmations, reading.boot_ms);
         match self.clock.now_among(reading, others_ms) {
             Ok(now) => {
-                if waited {
+                if was_waiting {
                     log::warn!("the clock is trusted again");
                 }
                 now.wall_ms
             }
             Err(fault) => {
-                if !waited {
+                if !was_waiting {
                     log::error!(%fault, "clock alarm: no request is accepted and nothing is signed");
                 }
                 self.clock.estimate(&reading)
@@ -82,21 +82,20 @@ fn with<T>(ask: impl FnOnce(&mut Guard, u64) -> T) -> Result<T, ClockFault> {
     Ok(ask(guard, now_ms))
 }
 
-/// Resumes from the checkpoint that the last run saved next to its store. `enough` nodes confirm a
-/// time: one more than may be dishonest.
+/// Resumes from the checkpoint that the last run saved next to its store. A time needs the
+/// `confirmations` of that many nodes: one more than may be dishonest.
 ///
 /// # Errors
 /// [`ClockFault`] if the system clock is unreadable or the boot clock can be shifted.
-pub fn begin(store: &Path, enough: u16) -> Result<(), ClockFault> {
+pub fn begin(store: &Path, confirmations: u16) -> Result<(), ClockFault> {
     check_namespace()?;
     let reading = ClockSample::take(ClockSample::kernel_boot())?;
-    let path = file(store);
+    let path = checkpoint_path(store);
     let stored = read(&path).unwrap_or_else(|error| {
         log::warn!(file = %path.display(), %error, "clock checkpoint unreadable; resetting it");
         None
     });
-    let mut guard = GUARD.lock();
-    *guard = Some(Guard::new(stored, reading, enough));
+    *GUARD.lock() = Some(Guard::new(stored, reading, confirmations));
     Ok(())
 }
 
@@ -107,15 +106,16 @@ pub fn now_ms() -> u64 {
 }
 
 /// Records the time that a node reported on its own link.
-pub(crate) fn record_node_time(node: [u8; 32], said_ms: u64) {
+pub(crate) fn record_node_time(node: [u8; 32], reported_ms: u64) {
     // Without a readable clock there is nothing to compare it with.
     let _unread = with(|guard, _| {
         let boot_ms = guard.clock.mark().boot_ms;
-        guard.witnesses.hear(node, said_ms, boot_ms);
+        guard.witnesses.hear(node, reported_ms, boot_ms);
     });
 }
 
-fn waits() -> Option<Wait> {
+/// Returns the wait for the clock, while it is not trusted.
+fn current_wait() -> Option<Wait> {
     with(|guard, _| guard.clock.wait()).ok().flatten()
 }
 
@@ -124,7 +124,7 @@ fn waits() -> Option<Wait> {
 /// # Errors
 /// `UNAVAILABLE`, with the reason and the end of the wait.
 pub(crate) fn check_trusted() -> Result<(), Failure> {
-    let Some(wait) = waits() else {
+    let Some(wait) = current_wait() else {
         return Ok(());
     };
     let message = format!("the coordinator waits for its clock: {}", wait.fault);
@@ -138,17 +138,21 @@ pub(crate) fn check_trusted() -> Result<(), Failure> {
 /// Returns the clock problem to show to operators, if any. `offsets_ms` holds how far each node's
 /// clock is ahead of this one.
 pub(crate) fn state(offsets_ms: Vec<i64>) -> Option<ClockState> {
-    if let Some(wait) = waits() {
+    if let Some(wait) = current_wait() {
         return Some(ClockState {
             fault: wait.fault.to_string(),
             since_ms: wait.since_ms,
             until_ms: wait.until_ms,
         });
     }
+
     let ahead_ms = median(offsets_ms)?;
     let by_ms = ahead_ms.unsigned_abs();
+    if by_ms <= MAX_SKEW_MS {
+        return None;
+    }
     let side = if ahead_ms > 0 { "behind" } else { "ahead of" };
-    (by_ms > MAX_SKEW_MS).then(|| ClockState {
+    Some(ClockState {
         fault: format!("its clock is {} {side} the clocks of its nodes", RoundedDuration(by_ms)),
         ..ClockState::default()
     })
@@ -165,7 +169,7 @@ fn median(mut values: Vec<i64>) -> Option<i64> {
 
 /// Returns the checkpoint's path. It is a separate file because it describes this host, not the
 /// store's contents.
-fn file(store: &Path) -> PathBuf {
+fn checkpoint_path(store: &Path) -> PathBuf {
     with_suffix(store, ".clock")
 }
 
@@ -176,29 +180,31 @@ fn read(path: &Path) -> io::Result<Option<ClockCheckpoint>> {
         file => file?,
     };
     let mut bytes = Vec::new();
-    file.take(MARK_BYTES).read_to_end(&mut bytes)?;
+    file.take(MAX_CHECKPOINT_BYTES).read_to_end(&mut bytes)?;
     ClockCheckpoint::decode(&bytes).map(Some).map_err(io::Error::other)
 }
 
-fn write(path: &Path, mark: &ClockCheckpoint) -> io::Result<()> {
+fn write(path: &Path, checkpoint: &ClockCheckpoint) -> io::Result<()> {
     let draft = path.with_extension("part");
     let file = quorate_file_guard::disk::create_draft(&draft)?;
-    write_and_rename(file, &mark.encode(), &draft, path)
+    write_and_rename(file, &checkpoint.encode(), &draft, path)
 }
 
 /// Saves the checkpoint periodically and at shutdown.
 pub fn save_periodically(store: PathBuf, stopping: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         loop {
-            let last = stopping.is_cancelled();
-            let path = file(&store);
-            let mark = with(|guard, _| guard.clock.mark());
-            let written =
-                tokio::task::spawn_blocking(move || write(&path, &mark.map_err(io::Error::other)?));
+            let is_last = stopping.is_cancelled();
+            let path = checkpoint_path(&store);
+            let checkpoint = with(|guard, _| guard.clock.mark());
+            let written = tokio::task::spawn_blocking(move || {
+                write(&path, &checkpoint.map_err(io::Error::other)?)
+            });
             if let Ok(Err(error)) = written.await {
                 log::warn!(%error, "failed to save the clock checkpoint");
             }
-            if last {
+
+            if is_last {
                 return;
             }
             tokio::select! {
@@ -233,7 +239,7 @@ mod tests {
     #[test]
     fn the_checkpoint_round_trips_and_a_damaged_one_is_an_error() {
         let home = tempfile::tempdir().unwrap();
-        let path = file(&home.path().join("coordinator.db"));
+        let path = checkpoint_path(&home.path().join("coordinator.db"));
         assert_eq!(read(&path).unwrap(), None);
         let mark = Clock::resume(
             ClockLimits::default(),

@@ -79,8 +79,14 @@ pub(crate) fn describe_policy(id: &[u8; 32], version: u64, loosens: bool) -> v1:
         (_, true) => format!("policy version {version}, a loosening"),
         (_, false) => format!("policy version {version}, a tightening"),
     };
-    let (kind, id) = ("policy".to_owned(), Bytes::copy_from_slice(id));
-    v1::WaitingItem { kind, id, summary, version, loosens, ..Default::default() }
+    v1::WaitingItem {
+        kind: "policy".to_owned(),
+        id: Bytes::copy_from_slice(id),
+        summary,
+        version,
+        loosens,
+        ..Default::default()
+    }
 }
 
 pub(crate) fn describe_unfreeze(id: &[u8; 32]) -> v1::WaitingItem {
@@ -132,8 +138,12 @@ impl GroupProgress {
         Self { group: group.to_owned(), min, have: have.len(), candidates }
     }
 
+    /// Describes the signatures that the group lacks, if any.
     fn missing(&self) -> Option<String> {
-        let more = self.min.checked_sub(self.have).filter(|more| *more > 0)?;
+        let more = self.min.saturating_sub(self.have);
+        if more == 0 {
+            return None;
+        }
         Some(format!("{more} more of {} ({})", self.group, names_in_line(&self.candidates)))
     }
 }
@@ -148,48 +158,54 @@ fn names_in_line(people: &[String]) -> String {
 }
 
 impl Signers {
+    /// Returns whether a statement counts towards one requirement of the quorum.
     fn counts_in(
         &self,
         document: &Document,
         signed: &SignedStatement,
         asked: &Requirement,
     ) -> bool {
-        let (person, credential) = (signed.person(), signed.credential());
-        document.enrolled(person, credential).is_some_and(|(voter, key)| {
-            let counts = if self.is_suspended(signed) {
-                matches!(self, Self::Clause(..))
-                    && document.counts_despite_suspension(person, &key, asked)
-            } else {
-                document.group_options(&asked.group).may_count(&key)
-            };
-            counts && voter.is_person() && voter.groups().contains(&asked.group)
-        })
+        let Some((voter, key)) = document.enrolled(signed.person(), signed.credential()) else {
+            return false;
+        };
+
+        let key_counts = if self.is_suspended(signed) {
+            matches!(self, Self::Clause(..))
+                && document.counts_despite_suspension(signed.person(), &key, asked)
+        } else {
+            document.group_options(&asked.group).may_count(&key)
+        };
+        key_counts && voter.is_person() && voter.groups().contains(&asked.group)
     }
 
     /// Returns the key with which a statement must be signed, if its credential counts here.
     pub(crate) fn key(&self, signed: &SignedStatement) -> Option<CredentialKey> {
-        let (person, credential) = (signed.person(), signed.credential());
+        let person = signed.person();
+        let credential = signed.credential();
         match self {
             Self::Genesis(cluster) => {
                 let mut governors = cluster.genesis.governors.iter();
-                let found = governors.find(|it| {
-                    it.person.as_str() == person && it.credential.as_str() == credential
+                let found = governors.find(|governor| {
+                    governor.person.as_str() == person && governor.credential.as_str() == credential
                 });
                 found.map(|governor| governor.key.clone())
             }
             Self::Clause(policy, clause) | Self::List(policy, clause) => {
                 let document = policy.document();
-                let counts =
-                    clause.quorum.iter().any(|asked| self.counts_in(document, signed, asked));
-                Some(document.enrolled(person, credential).filter(|_| counts)?.1)
+                if !clause.quorum.iter().any(|asked| self.counts_in(document, signed, asked)) {
+                    return None;
+                }
+                document.enrolled(person, credential).map(|(_, key)| key)
             }
         }
     }
 
     #[must_use]
     pub fn is_suspended(&self, signed: &SignedStatement) -> bool {
-        matches!(self, Self::Clause(policy, _) | Self::List(policy, _)
-            if policy.document().credential(signed.person(), signed.credential()).is_none())
+        let (Self::Clause(policy, _) | Self::List(policy, _)) = self else {
+            return false;
+        };
+        policy.document().credential(signed.person(), signed.credential()).is_none()
     }
 
     /// Returns whether a group of the quorum rejects a security key that did not ask for its PIN.
@@ -212,7 +228,8 @@ impl Signers {
     fn progress(&self, statements: &[SignedStatement]) -> Vec<GroupProgress> {
         match self {
             Self::Genesis(cluster) => {
-                let members = cluster.genesis.governors.iter().map(|it| it.person.to_string());
+                let members =
+                    cluster.genesis.governors.iter().map(|governor| governor.person.to_string());
                 let signed = statements.iter().map(SignedStatement::person).collect();
                 let min = cluster.genesis.min.max(1);
                 vec![GroupProgress::new("the governors", min, members.collect(), &signed)]
@@ -223,7 +240,7 @@ impl Signers {
                     let members = document.people_of(&asked.group);
                     let members = members.iter().map(ToString::to_string).collect();
                     let counted =
-                        statements.iter().filter(|one| self.counts_in(document, one, asked));
+                        statements.iter().filter(|signed| self.counts_in(document, signed, asked));
                     let signed = counted.map(SignedStatement::person).collect();
                     GroupProgress::new(asked.group.as_str(), asked.min, members, &signed)
                 };
@@ -249,16 +266,23 @@ pub struct Collection {
 
 impl Collection {
     /// Builds a collection from its stored consents.
-    pub(crate) fn new(id: [u8; 32], subject: Subject, signers: Signers, own: &[Consent]) -> Self {
+    pub(crate) fn new(
+        id: [u8; 32],
+        subject: Subject,
+        signers: Signers,
+        consents: &[Consent],
+    ) -> Self {
         // Consents are verified before they are stored. Only an unfreeze outlives the policy that
         // enrolled its keys.
         let is_verified = !matches!(subject, Subject::Unfreeze(_));
-        let counts = |one: &SignedStatement| {
-            signers.key(one).is_some_and(|key| is_verified || one.verify(&key).is_ok())
+        let counts = |signed: &SignedStatement| {
+            signers.key(signed).is_some_and(|key| is_verified || signed.verify(&key).is_ok())
         };
-        let decoded = own.iter().filter_map(|it| SignedStatement::decode(&it.statement).ok());
+
+        let decoded =
+            consents.iter().filter_map(|consent| SignedStatement::decode(&consent.statement).ok());
         let statements = decoded.filter(counts).collect();
-        let signed_by = own.iter().map(|consent| consent.person.clone()).collect();
+        let signed_by = consents.iter().map(|consent| consent.person.clone()).collect();
         Self { id, subject, signers, statements, signed_by, freezes: Vec::new() }
     }
 
@@ -341,7 +365,7 @@ impl Collection {
 
     #[must_use]
     pub fn statement_of(&self, person: &str) -> Option<&SignedStatement> {
-        self.statements.iter().find(|one| one.person() == person)
+        self.statements.iter().find(|signed| signed.person() == person)
     }
 
     #[must_use]
@@ -373,7 +397,9 @@ impl Collection {
         let mut groups = self.progress();
         if groups.iter().any(|group| group.have < group.min) {
             groups.retain(|group| group.have < group.min);
-        } else if let Some(holders) = self.missing_key_signers().filter(|it| !it.is_empty()) {
+        } else if let Some(holders) = self.missing_key_signers()
+            && !holders.is_empty()
+        {
             return holders.into_iter().collect();
         }
         groups.into_iter().flat_map(|group| group.candidates).collect()
@@ -390,8 +416,8 @@ impl Collection {
         };
         let signed = self.statements.iter().take(MAX_NAMES);
         v1::WaitingItem {
-            author: self.proposal().map(|it| it.author.clone()).unwrap_or_default(),
-            signed: signed.map(|one| one.person().to_owned()).collect(),
+            author: self.proposal().map(|proposal| proposal.author.clone()).unwrap_or_default(),
+            signed: signed.map(|statement| statement.person().to_owned()).collect(),
             delay_ms: self.delay().as_ms(),
             ..item
         }
@@ -429,7 +455,7 @@ impl Collection {
         v1::WaitingItem {
             missing,
             candidates: self.candidates().into_iter().take(MAX_NAMES).collect(),
-            expires_ms: self.proposal().map_or(0, |it| it.expires_ms),
+            expires_ms: self.proposal().map_or(0, |proposal| proposal.expires_ms),
             ..item
         }
     }

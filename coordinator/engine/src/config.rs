@@ -21,15 +21,14 @@ use quorate_proto::limits::ANSWER;
 use quorate_tls::{config::Files, web::WebAcceptor};
 
 pub(crate) use self::books::is_book_id;
-pub use self::http::is_this_machine;
-pub use self::http::{Http, HttpTls, Origin, Proxies};
+pub use self::http::{Http, HttpTls, Origin, Proxies, is_this_machine};
 
 mod books;
 mod explorers;
 mod http;
 
-/// Default and maximum retention period, in milliseconds.
-const RETENTION_MS: (u64, u64) = (400 * 86_400_000, 36_500 * 86_400_000);
+const DEFAULT_RETENTION_MS: u64 = 400 * 86_400_000;
+const MAX_RETENTION_MS: u64 = 36_500 * 86_400_000;
 
 /// A database URL. It may contain a password, so its debug output is redacted.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -227,7 +226,11 @@ impl Default for Limits {
 
 impl Default for Retention {
     fn default() -> Self {
-        Self { requests_ms: RETENTION_MS.0, events_ms: RETENTION_MS.0, archive: "archive".into() }
+        Self {
+            requests_ms: DEFAULT_RETENTION_MS,
+            events_ms: DEFAULT_RETENTION_MS,
+            archive: "archive".into(),
+        }
     }
 }
 
@@ -314,7 +317,7 @@ impl Config {
         let mut reader = Reader::new(text);
         let config = read(&mut reader, base);
         let problems = reader.finish();
-        (config.filter(|_| problems.is_empty()), problems)
+        if problems.is_empty() { (config, problems) } else { (None, problems) }
     }
 
     /// Returns the TLS files of the HTTP listener, if it terminates TLS itself.
@@ -335,13 +338,19 @@ impl Config {
     #[doc(hidden)]
     pub fn database(&self) -> Result<Option<Address>, String> {
         let DatabaseUrl { text, base } = &self.postgres;
-        let authority = Some(self.postgres_ca.as_path()).filter(|it| !it.as_os_str().is_empty());
-        let address = (!text.is_empty()).then(|| Address::load(text, authority, base));
-        address.transpose().map_err(|message| format!("postgres: {message}"))
+        if text.is_empty() {
+            return Ok(None);
+        }
+
+        let ca = self.postgres_ca.as_path();
+        let ca = if ca.as_os_str().is_empty() { None } else { Some(ca) };
+        Address::load(text, ca, base).map(Some).map_err(|message| format!("postgres: {message}"))
     }
 
     fn check_files(&self, problems: &mut Vec<Problem>) {
-        problems.extend(self.database().err().map(Problem::of_file));
+        if let Err(message) = self.database() {
+            problems.push(Problem::of_file(message));
+        }
         problems.extend(self.audit.sinks.check_files());
         problems.extend(self.metrics.check_files());
         if let Some(files) = self.http_files()
@@ -349,6 +358,7 @@ impl Config {
         {
             problems.push(Problem::of_file(format!("http: {error}")));
         }
+
         if let Err(message) = check_secret(&self.tls.key, SecretOwner::RootOrSelf) {
             problems.push(Problem::of_file(message));
         }
@@ -385,7 +395,11 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let audit = quorate_service::record::Settings::read(reader, base);
     let http = http::read(reader, base);
     let metrics = quorate_service::metrics::Settings::read(reader, base);
-    let gate = reader.has_table("gate").then(|| quorate_http::Target::read(reader, "gate", base));
+    let gate = if reader.has_table("gate") {
+        quorate_http::Target::read(reader, "gate", base)
+    } else {
+        None
+    };
     let explorers = explorers::read(reader);
     let books = books::read(reader);
 
@@ -408,19 +422,19 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
         audit: audit?,
         http,
         metrics,
-        gate: gate.flatten(),
+        gate,
         explorers,
         books,
     })
 }
 
 fn read_retention(reader: &mut Reader<'_>, base: &Path) -> Option<Retention> {
-    let usual = Retention::default();
+    let defaults = Retention::default();
     let mut period =
-        |key, usual| reader.duration("retention", key, usual, 3_600_000, RETENTION_MS.1);
-    let requests_ms = period("requests", usual.requests_ms);
-    let events_ms = period("events", usual.events_ms);
-    let archive = reader.text("retention", "archive", usual.archive.to_str());
+        |key, default| reader.duration("retention", key, default, 3_600_000, MAX_RETENTION_MS);
+    let requests_ms = period("requests", defaults.requests_ms);
+    let events_ms = period("events", defaults.events_ms);
+    let archive = reader.text("retention", "archive", defaults.archive.to_str());
     Some(Retention {
         requests_ms: requests_ms?,
         events_ms: events_ms?,
@@ -453,18 +467,18 @@ fn rate(reader: &mut Reader<'_>, key: &str, default: u32) -> Option<u32> {
 
 fn millis(
     reader: &mut Reader<'_>,
-    name: (&str, &str),
+    (table, key): (&str, &str),
     default: Duration,
     min: u64,
     max: u64,
 ) -> Option<Duration> {
     let default = u64::try_from(default.as_millis()).ok()?;
-    let value = reader.duration(name.0, name.1, default, min, max)?;
+    let value = reader.duration(table, key, default, min, max)?;
     Some(Duration::from_millis(value))
 }
 
 /// Reads a limit on unread responses, which must fit the largest response.
-fn answers(reader: &mut Reader<'_>, key: &str, default: usize) -> Option<usize> {
+fn unread_limit(reader: &mut Reader<'_>, key: &str, default: usize) -> Option<usize> {
     let value = reader.size("limits", key, u64::try_from(default).ok()?, 1 << 40)?;
     let value = usize::try_from(value).ok()?;
     if value < ANSWER {
@@ -485,8 +499,8 @@ fn read_limits(reader: &mut Reader<'_>) -> Option<Limits> {
     let connections = count(reader, "limits", "connections", base.connections, 4, 65_536);
     let watchers = count(reader, "limits", "watchers", base.watchers, 1, 65_536);
 
-    let unread = answers(reader, "unread", base.unread);
-    let unread_total = answers(reader, "unread_total", base.unread_total);
+    let unread = unread_limit(reader, "unread", base.unread);
+    let unread_total = unread_limit(reader, "unread_total", base.unread_total);
     let wait = millis(reader, ("limits", "submit_wait"), base.submit_wait, 0, 60_000);
     let call = millis(reader, ("limits", "call_timeout"), base.call_timeout, 1_000, 600_000);
     let drain = millis(reader, ("limits", "drain"), base.drain, 0, 600_000);

@@ -53,7 +53,7 @@ pub(crate) struct Nodes {
     /// Whether the outstanding refunds count as made. Nothing may be reserved on this assumption.
     pub(crate) assumes_refunds: bool,
     /// The greater of the key's and the cluster's threshold.
-    pub(crate) highest: u16,
+    pub(crate) threshold: u16,
 }
 
 impl Nodes {
@@ -76,7 +76,7 @@ impl Nodes {
 
     /// Returns the divisor for a window that starts at `since_ms`.
     fn divisor(&self, since_ms: u64, now_ms: u64) -> Divisor {
-        Divisor { holders: self.quota_holders.most(since_ms, now_ms), threshold: self.highest }
+        Divisor { holders: self.quota_holders.most(since_ms, now_ms), threshold: self.threshold }
     }
 
     /// Returns whether the quota holders changed within a day. A node needs every proof for much less
@@ -124,6 +124,7 @@ impl<'a> QuotaPlanner<'a> {
         self.charges.into_inner()
     }
 
+    /// Returns a counter's state, reading its reservations on first use.
     fn account<'b>(
         &'b self,
         meter: &'b LimitCounter,
@@ -145,6 +146,8 @@ impl<'a> QuotaPlanner<'a> {
         }
     }
 
+    /// Returns the version of a request with these conflict keys. Requests of one version exclude
+    /// each other on the chain.
     fn version(&self, uses: &[ConflictKey]) -> Option<[u8; 32]> {
         let ledger = self.case.ledger;
         conflict::version(uses, |name| ledger.held_version(name, self.case.now_ms))
@@ -157,14 +160,14 @@ impl<'a> QuotaPlanner<'a> {
     }
 
     /// Returns the time from which a request that exceeds a limit fits it, if nothing else is spent.
-    pub(crate) fn fits_at(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Option<u64> {
-        let start_ms = window_start(self.case.now_ms, asked.meter.window());
-        let fits =
-            |since_ms| asked.asked <= self.usage(&asked.meter, uses, since_ms).left(asked.limit);
+    pub(crate) fn fits_at(&self, demand: &LimitDemand, uses: &[ConflictKey]) -> Option<u64> {
+        let LimitDemand { meter, asked, limit, .. } = demand;
+        let start_ms = window_start(self.case.now_ms, meter.window());
+        let fits = |since_ms| *asked <= self.usage(meter, uses, since_ms).left(*limit);
         if fits(start_ms) {
             return None;
         }
-        unlocks(start_ms, asked.meter.window(), fits)
+        unlocks(start_ms, meter.window(), fits)
     }
 
     /// Splits an approved request into quota shares. Returns `None` if the reachable nodes lack
@@ -225,20 +228,20 @@ impl LedgerView for QuotaPlanner<'_> {
         self.case.ledger.earlier(uses, now_ms)
     }
 
-    fn weigh(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Option<LimitOutcome> {
-        self.weigh_in_units(asked, uses, &|amount| amount.to_string())
+    fn weigh(&self, demand: &LimitDemand, uses: &[ConflictKey]) -> Option<LimitOutcome> {
+        self.weigh_in_units(demand, uses, &|amount| amount.to_string())
     }
 
     fn weigh_in_units(
         &self,
-        asked: &LimitDemand,
+        demand: &LimitDemand,
         uses: &[ConflictKey],
         format: &dyn Fn(Amount) -> String,
     ) -> Option<LimitOutcome> {
-        if asked.meter.is_budget() {
-            self.charges.borrow_mut().insert(asked.meter.clone(), asked.asked);
+        if demand.meter.is_budget() {
+            self.charges.borrow_mut().insert(demand.meter.clone(), demand.asked);
         }
-        let account = self.account(&asked.meter, self.version(uses));
-        Some(refusal::weigh(&account, asked, format))
+        let account = self.account(&demand.meter, self.version(uses));
+        Some(refusal::weigh(&account, demand, format))
     }
 }

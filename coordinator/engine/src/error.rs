@@ -7,7 +7,10 @@ use quorate_coordinator_store::{
     failure::from_store,
     store::{RequestId, StoreError},
 };
-use quorate_proto::{metadata::key_holder, v1::Failure};
+use quorate_proto::{
+    metadata::key_holder,
+    v1::{Failure, FailureCode},
+};
 
 /// An error that prevents a coordinator from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +57,12 @@ pub enum RunError {
     /// The audit log was modified or truncated, or cannot be written.
     #[error(transparent)]
     Record(#[from] quorate_service::record::OpenError),
+}
+
+/// Returns the failure for input that can never be valid.
+pub(crate) fn malformed(message: impl Into<String>) -> Failure {
+    Failure::new(FailureCode::Malformed, message)
+        .hint("correct the input; resending it unchanged will fail")
 }
 
 /// The failure of a submission.

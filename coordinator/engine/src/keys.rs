@@ -1,11 +1,11 @@
 //! The in-memory registry of the cluster's keys.
 
-use parking_lot::RwLock;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
+use parking_lot::RwLock;
 use quorate_coordinator_store::{
     log,
     store::{KeyRow, KeyStage, SharingRow, StoreError},
@@ -92,6 +92,11 @@ impl Key {
         self.package.key_id()
     }
 
+    /// The number of members needed to sign.
+    pub(crate) fn threshold(&self) -> usize {
+        usize::from(self.package.params().threshold())
+    }
+
     /// The active sharing.
     pub(crate) const fn sharing(&self) -> Sharing {
         Sharing::of(&self.package)
@@ -103,10 +108,10 @@ impl Key {
         (epoch.0, attempt.0)
     }
 
-    /// Returns the certificates of the sharings after `place`, oldest first.
-    pub(crate) fn above(&self, place: (Epoch, Attempt)) -> Vec<&Certificate> {
+    /// Returns the certificates of the sharings after this epoch and attempt, oldest first.
+    pub(crate) fn certificates_after(&self, sharing: (Epoch, Attempt)) -> Vec<&Certificate> {
         let chain = self.lineage.chain().iter();
-        chain.filter(|certificate| certificate.sharing().epoch_and_attempt() > place).collect()
+        chain.filter(|certificate| certificate.sharing().epoch_and_attempt() > sharing).collect()
     }
 
     /// Returns the former members that took no part in the reshare that last removed them, and so

@@ -28,6 +28,7 @@
 //! | announcing a transfer | `engine/requests/transfers/announce.rs` |
 //! | collecting closing commitments | `engine/requests/transfers/closing.rs` |
 //! | accepting a key operation | `engine/key_lifecycle/operations/submission.rs` |
+//! | accepting and delivering a reshare's certificate | `engine/key_lifecycle/operations/{sharings,delivery}.rs` |
 //! | counting ready transfers against budgets | `division/budget_queue.rs`, `engine/requests/budgets.rs` |
 //! | driving a signature | `signing/` |
 //! | serving waiters for ECDSA entries in order | `signing/entries.rs` |

@@ -4,15 +4,16 @@
 //! A certificate only admits a peer to the handshake; the roster's identity key determines which
 //! node is on a link. A node is trusted only for statements about itself.
 
-use parking_lot::RwLock;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
+use parking_lot::RwLock;
 use quorate_coordinator_store::log;
 use quorate_core::{
     id::{NodeId, PartyIndex},
+    keys::PublicKeyPackage,
     roster::Roster,
 };
 use quorate_proto::{
@@ -66,7 +67,7 @@ pub struct Links {
     config: config::Links,
     live: RwLock<BTreeMap<u16, Arc<Link>>>,
     /// Nodes whose last handshake was refused because the two builds share no frame version.
-    apart: RwLock<BTreeMap<u16, TooFarApart>>,
+    incompatible: RwLock<BTreeMap<u16, TooFarApart>>,
     /// Nodes that the policy in force has retired.
     retired: RwLock<BTreeSet<u16>>,
     restarts: Restarts,
@@ -85,14 +86,13 @@ impl Links {
     ) -> (Arc<Self>, mpsc::Receiver<LinkEvent>) {
         let (reports, receiver) = mpsc::channel(EVENT_QUEUE);
         let handshakes = Arc::new(Semaphore::new(roster.len().saturating_mul(2)));
-        let live = RwLock::new(BTreeMap::new());
         let links = Self {
             cluster_id,
             roster,
             restarts: Restarts::new(config.restart_grace),
             config,
-            live,
-            apart: RwLock::default(),
+            live: RwLock::default(),
+            incompatible: RwLock::default(),
             retired: RwLock::default(),
             reports,
             handshakes,
@@ -108,6 +108,11 @@ impl Links {
     /// All links, by index.
     pub(crate) fn all(&self) -> Vec<Arc<Link>> {
         self.live.read().values().cloned().collect()
+    }
+
+    /// Returns the links of the members of a sharing.
+    pub(crate) fn connected_members(&self, package: &PublicKeyPackage) -> Vec<Arc<Link>> {
+        package.nodes().values().filter_map(|node| self.by_node(node)).collect()
     }
 
     /// Returns the number of connected nodes.
@@ -158,19 +163,20 @@ impl Links {
 
     /// Returns the frame versions that a node supports, if it has reported them.
     pub(crate) fn versions(&self, index: u16) -> Option<Versions> {
-        let apart = || self.incompatibility(index).map(|apart| apart.theirs);
-        self.get(index).map(|link| link.versions()).or_else(apart)
+        match self.get(index) {
+            Some(link) => Some(link.versions()),
+            None => self.incompatibility(index).map(|apart| apart.theirs),
+        }
     }
 
     /// Returns why a node's last handshake was refused, if it had no version in common.
     pub(crate) fn incompatibility(&self, index: u16) -> Option<TooFarApart> {
-        let apart = self.apart.read();
-        apart.get(&index).copied()
+        self.incompatible.read().get(&index).copied()
     }
 
     /// Records that a node's handshake was refused for its versions, or clears that with `None`.
     fn record_incompatibility(&self, index: u16, apart: Option<TooFarApart>) {
-        let mut all = self.apart.write();
+        let mut all = self.incompatible.write();
         match apart {
             Some(apart) => all.insert(index, apart),
             None => all.remove(&index),
@@ -179,10 +185,7 @@ impl Links {
 
     /// Registers an authenticated link, and closes the node's older link, if any.
     fn register(&self, link: &Arc<Link>) {
-        let old = {
-            let mut live = self.live.write();
-            live.insert(link.index(), Arc::clone(link))
-        };
+        let old = self.live.write().insert(link.index(), Arc::clone(link));
         if let Some(old) = old {
             log::info!(node = old.index(), "a newer link replaces this one");
             old.close();

@@ -4,7 +4,6 @@
 //! The rules are those of the robust wrapper in [`quorate_core::frost::robust`]; this module adds
 //! the networking.
 
-use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
@@ -15,33 +14,25 @@ use std::{
 };
 
 use futures_util::FutureExt as _;
+use parking_lot::Mutex;
 use prost::bytes::Bytes;
-use quorate_coordinator_store::{
-    log,
-    store::{FailedSet, RequestId, bookings::Plan},
-};
-use quorate_core::id::{KeyId, Purpose};
+use quorate_coordinator_store::store::{FailedSet, RequestId, bookings::Plan};
+use quorate_core::id::KeyId;
 use quorate_policy::{
     evaluate::Approved,
     transaction::{Scheme, Task},
 };
-use quorate_proto::{
-    batch::MAX_CALLS,
-    convert::{
-        reshare::{sharing_of, sharing_to_wire},
-        wallet_keys::PackageKeys,
-    },
-    v1::{self, coordinator_frame, node_frame},
-};
+use quorate_proto::{batch::MAX_CALLS, convert::wallet_keys::PackageKeys, v1};
 use tokio::sync::{Notify, Semaphore, futures::Notified};
 
 use crate::{
     config,
     keys::Key,
-    links::{CallError, Link, Links},
+    links::{Link, Links},
     tasks::{Tasks, join_all},
 };
 
+mod commitments;
 mod disputes;
 mod dissent;
 mod ecdsa;
@@ -64,9 +55,6 @@ const SMALL_GROUP: usize = 4;
 
 /// Maximum number of larger groups at a time, which bounds the nonces that they hold.
 const LARGE_GROUPS: usize = 2;
-
-/// Maximum commitments per call, so that they fit under one batch signature and into one answer.
-const PREPARE_MAX: usize = MAX_CALLS;
 
 /// Attempt numbers that one run may use.
 const ATTEMPTS_PER_RUN: u32 = 64;
@@ -134,7 +122,7 @@ struct TaskSigned {
 #[derive(Debug)]
 struct TaskOutcome {
     result: Result<TaskSigned, SigningFailure>,
-    found: Observations,
+    observations: Observations,
 }
 
 /// Observations about nodes during a run, whatever its result.
@@ -151,34 +139,24 @@ pub(crate) struct Observations {
     /// Quota holders that were asked for a reservation proof and gave none, with the reason.
     pub(crate) unproven: BTreeMap<u16, v1::Failure>,
     /// Nodes that returned a signature share or a reservation proof.
-    pub(crate) gave: BTreeSet<u16>,
+    pub(crate) contributed: BTreeSet<u16>,
     /// Nodes that refused and reserved nothing.
     pub(crate) refused: BTreeSet<u16>,
     /// The refusing nodes that have no remaining quota.
-    pub(crate) full: BTreeSet<u16>,
+    pub(crate) out_of_quota: BTreeSet<u16>,
 }
 
-/// Returns whether a refusal with this code guarantees that the node reserved nothing. With any
-/// other code it may have.
-const fn reserves_nothing(code: v1::FailureCode) -> bool {
-    use v1::FailureCode as Code;
-    matches!(
-        code,
-        Code::Malformed
-            | Code::NotAuthorised
-            | Code::Denied
-            | Code::NotYet
-            | Code::Stale
-            | Code::Unknown
-            | Code::Frozen
-            | Code::Limit
-            | Code::Version
-            | Code::Conflict
-            | Code::NeedCertificate
-            | Code::StaleSharing
-            | Code::ShareLost
-            | Code::CatchingUp
-    )
+impl Observations {
+    /// Adds the observations of one task. A task asks for no proofs of its own.
+    fn add(&mut self, task: Self) {
+        self.culprits.extend(task.culprits);
+        self.alarms.extend(task.alarms);
+        self.unexplained.extend(task.unexplained);
+        self.asked.extend(task.asked);
+        self.contributed.extend(task.contributed);
+        self.refused.extend(task.refused);
+        self.out_of_quota.extend(task.out_of_quota);
+    }
 }
 
 /// The failure of a signing run.
@@ -218,7 +196,7 @@ pub(crate) struct Outcome {
     /// The signatures, or the failure.
     pub(crate) result: Result<Signed, SigningFailure>,
     /// Observations about the nodes.
-    pub(crate) found: Observations,
+    pub(crate) observations: Observations,
 }
 
 /// Drives signatures; shared by all requests.
@@ -234,13 +212,14 @@ pub(crate) struct Signing {
     /// Nodes that operators have drained.
     drained: Mutex<BTreeSet<u16>>,
     /// Nodes that reported a missing certificate, each with the key.
-    behind: Mutex<BTreeSet<(u16, KeyId)>>,
-    told_behind: Notify,
+    missing_certificates: Mutex<BTreeSet<(u16, KeyId)>>,
+    certificate_missing: Notify,
     /// Blamed nodes. They are asked only if there is no quorum without them.
     blamed: Mutex<BTreeSet<u16>>,
     large_groups: Semaphore,
     next_attempt: AtomicU32,
-    turn: AtomicUsize,
+    /// Rotates the order of members that rank equally.
+    rotation: AtomicUsize,
 }
 
 impl Signing {
@@ -262,12 +241,12 @@ impl Signing {
             dissenters: Dissenters::default(),
             tasks,
             drained: Mutex::default(),
-            behind: Mutex::default(),
-            told_behind: Notify::new(),
+            missing_certificates: Mutex::default(),
+            certificate_missing: Notify::new(),
             blamed: Mutex::default(),
             large_groups: Semaphore::new(LARGE_GROUPS),
             next_attempt: AtomicU32::new(low_bits << 20),
-            turn: AtomicUsize::new(0),
+            rotation: AtomicUsize::new(0),
         }
     }
 
@@ -293,18 +272,18 @@ impl Signing {
 
     /// Records that a node lacks a certificate of a key, so that it is sent the missing ones.
     fn record_missing_certificate(&self, index: u16, key: &Key) {
-        self.behind.lock().insert((index, key.id()));
-        self.told_behind.notify_one();
+        self.missing_certificates.lock().insert((index, key.id()));
+        self.certificate_missing.notify_one();
     }
 
     /// Resolves when a node has reported a missing certificate.
     pub(crate) fn certificate_missing(&self) -> Notified<'_> {
-        self.told_behind.notified()
+        self.certificate_missing.notified()
     }
 
     /// Returns and clears the nodes that reported a missing certificate, each with the key.
     pub(crate) fn take_missing_certificates(&self) -> BTreeSet<(u16, KeyId)> {
-        core::mem::take(&mut self.behind.lock())
+        core::mem::take(&mut self.missing_certificates.lock())
     }
 
     /// Restores a signer set's stored count of invalid signatures.
@@ -319,9 +298,7 @@ impl Signing {
 
     /// Returns the blamed nodes.
     pub(crate) fn blamed_nodes(&self) -> Vec<u16> {
-        let blamed = self.blamed.lock();
-        let blamed = blamed;
-        blamed.iter().copied().collect()
+        self.blamed.lock().iter().copied().collect()
     }
 
     /// Produces all signatures of a request, a group of tasks at a time. No group starts after a
@@ -329,34 +306,41 @@ impl Signing {
     /// kept.
     pub(crate) async fn sign(self: &Arc<Self>, job: &SigningJob) -> Outcome {
         if job.plan.is_tight
-            && let Err(found) = self.probe_holders(job).await
+            && let Err(observations) = self.probe_holders(job).await
         {
             let failure =
                 v1::Failure::new(v1::FailureCode::Unavailable, "a quota holder has failed");
             let result = Err(SigningFailure::Retryable(failure));
-            return Outcome { result, found };
+            return Outcome { result, observations };
         }
 
         let tasks: Vec<(u32, &Task)> = (0..).zip(job.approved.tasks()).collect();
         // A retry takes small groups in case a large one was too much for a node.
         let is_large = tasks.len() > SMALL_GROUP && !job.is_retry;
-        let mut ended = Vec::with_capacity(tasks.len());
-        let (mut rest, mut patience) = (tasks.as_slice(), self.config.answer_timeout);
-        while !rest.is_empty() {
-            // Other large requests may be stalled, so wait for them at most once in vain.
-            let turn = tokio::time::timeout(patience, self.large_groups.acquire());
-            let turn = if is_large { turn.await.ok() } else { None };
-            if turn.is_none() {
-                patience = Duration::ZERO;
-            }
-            let size = if turn.is_some() { MAX_CALLS } else { SMALL_GROUP };
-            let group = rest.split_off(..size.min(rest.len())).unwrap_or_default();
-            ended.extend(self.sign_group(job, group).await);
-            if ended.iter().any(|outcome| outcome.result.is_err()) {
+        let mut outcomes = Vec::with_capacity(tasks.len());
+        let mut remaining = tasks.as_slice();
+        let mut permit_timeout = self.config.answer_timeout;
+        while !remaining.is_empty() {
+            let permit = if is_large {
+                tokio::time::timeout(permit_timeout, self.large_groups.acquire()).await.ok()
+            } else {
+                None
+            };
+            let size = if permit.is_some() {
+                MAX_CALLS
+            } else {
+                // Other large requests may be stalled, so wait for them at most once in vain.
+                permit_timeout = Duration::ZERO;
+                SMALL_GROUP
+            };
+
+            let group = remaining.split_off(..size.min(remaining.len())).unwrap_or_default();
+            outcomes.extend(self.sign_group(job, group).await);
+            if outcomes.iter().any(|outcome| outcome.result.is_err()) {
                 break;
             }
         }
-        merge(ended, self.observe_proofs(job))
+        merge(outcomes, self.observe_proofs(job))
     }
 
     /// Runs tasks concurrently with the same signers. Their nonces are gathered first and their
@@ -367,13 +351,16 @@ impl Signing {
         group: &[(u32, &Task)],
     ) -> Vec<TaskOutcome> {
         let ranked = self.rank_members(job);
-        let (mut frost, mut ecdsa) = (Vec::new(), Vec::new());
-        for task in group {
-            let base = self.next_attempt.fetch_add(ATTEMPTS_PER_RUN, Ordering::Relaxed);
-            match task.1.scheme {
-                Scheme::Ecdsa => ecdsa.push(ecdsa::Run::new(self, job, &ranked, *task, base)),
+        let mut frost = Vec::new();
+        let mut ecdsa = Vec::new();
+        for &(number, task) in group {
+            let first_attempt = self.next_attempt.fetch_add(ATTEMPTS_PER_RUN, Ordering::Relaxed);
+            match task.scheme {
+                Scheme::Ecdsa => {
+                    ecdsa.push(ecdsa::Run::new(self, job, &ranked, number, task, first_attempt));
+                }
                 Scheme::Bip340 | Scheme::Ed25519 => {
-                    frost.push(frost::Run::new(self, job, &ranked, *task, base));
+                    frost.push(frost::Run::new(self, job, &ranked, number, task, first_attempt));
                 }
             }
         }
@@ -383,8 +370,8 @@ impl Signing {
             self.gather_commitments(&job.key, &ranked, frost.len()).await;
         }
         if group.len() > 1 {
-            let threshold = job.key.package.params().threshold().into();
-            let best = || ranked.iter().take(threshold).map(|link| link.index()).collect();
+            let best =
+                || ranked.iter().take(job.key.threshold()).map(|link| link.index()).collect();
             let signers = ecdsa.first().and_then(ecdsa::Run::first_signers).unwrap_or_else(best);
             // Each run finds the answers, and so sends its calls without a wait.
             let _kept_in_job = self.collect_proofs(job, &signers).await;
@@ -394,7 +381,7 @@ impl Signing {
         let frost = frost.into_iter().map(|run| run.finish().boxed());
         let mut runs: Vec<_> =
             frost.chain(ecdsa.into_iter().map(|run| run.finish().boxed())).collect();
-        let mut ended = match runs.as_mut_slice() {
+        let mut outcomes = match runs.as_mut_slice() {
             [only] => vec![only.await],
             _ => calling_together(&ranked, join_all(runs)).await,
         };
@@ -402,111 +389,15 @@ impl Signing {
         // Final check before release: verify with independent libraries, under the wallet's key,
         // over exactly the bytes that the verdict covers.
         let keys = PackageKeys(&job.key.package);
-        for (outcome, (_, task)) in ended.iter_mut().zip(group) {
-            let holds = |signed: &TaskSigned| task.is_signed_by(&keys, &signed.signature);
-            if outcome.result.as_ref().is_ok_and(|signed| !holds(signed)) {
+        for (outcome, (_, task)) in outcomes.iter_mut().zip(group) {
+            if let Ok(signed) = &outcome.result
+                && !task.is_signed_by(&keys, &signed.signature)
+            {
                 let message = "the assembled signature does not verify";
                 outcome.result = Err(SigningFailure::internal(message));
             }
         }
-        ended
-    }
-
-    /// Fills the pools of the best-ranked signers up to `count` commitments. After a failure each
-    /// task asks for its own.
-    async fn gather_commitments(&self, key: &Key, ranked: &[Arc<Link>], count: usize) {
-        let signers = ranked.iter().take(key.package.params().threshold().into());
-        let fetches = signers.map(|link| async move {
-            let missing = count.saturating_sub(self.pools.depth(key, link));
-            if missing > 0
-                && let Err(error) = self.prepare(key, link, missing).await
-            {
-                log::debug!(node = link.index(), %error, "failed to fetch nonce commitments");
-            }
-        });
-        join_all(fetches).await;
-    }
-
-    /// Prefetches commitments for a request that is waiting for approvals.
-    pub(crate) fn prefetch_commitments(self: &Arc<Self>, key: &Arc<Key>) {
-        self.pools.want(key);
-        for link in self.members(key) {
-            self.refill(key, &link);
-        }
-    }
-
-    /// Fetches commitments in the background if the pool of a key in use runs low.
-    pub(crate) fn refill(self: &Arc<Self>, key: &Arc<Key>, link: &Arc<Link>) {
-        // The nodes maintain the ECDSA pools among themselves.
-        if matches!(key.package.purpose(), Purpose::Ecdsa | Purpose::EcdsaRaw) {
-            return;
-        }
-        if key.package.index_of(&link.node()).is_none() {
-            return;
-        }
-        let (low, high) = (self.config.nonces_low, self.config.nonces_high);
-        let Some(count) = self.pools.begin_fill(key, link, low, high) else {
-            return;
-        };
-        let (signing, key, link) = (Arc::clone(self), Arc::clone(key), Arc::clone(link));
-        self.tasks.spawn(async move {
-            if let Err(error) = signing.prepare(&key, &link, count.min(PREPARE_MAX)).await {
-                log::debug!(node = link.index(), %error, "failed to fetch nonce commitments");
-            }
-            signing.pools.filled(&key, &link);
-        });
-    }
-
-    /// Asks a node for commitments and keeps those that verify.
-    async fn prepare(&self, key: &Key, link: &Link, count: usize) -> Result<(), CallError> {
-        let envelopes = self.fetch(key, link, count).await?;
-        self.pool_commitments(key, link, envelopes).await;
-        Ok(())
-    }
-
-    /// Fetches a commitment for a waiting signature. It bypasses the pool, where another request
-    /// could take it.
-    async fn prepare_one(
-        &self,
-        key: &Key,
-        link: &Link,
-    ) -> Result<pools::PooledCommitment, CallError> {
-        let envelope = self.fetch(key, link, 1).await?.into_iter().next();
-        let ready = envelope.and_then(|bytes| pools::open(self.links.roster(), key, link, bytes));
-        ready.ok_or(CallError::WrongKind)
-    }
-
-    /// Asks a node for commitments.
-    async fn fetch(&self, key: &Key, link: &Link, count: usize) -> Result<Vec<Bytes>, CallError> {
-        let prepare = coordinator_frame::Body::Prepare(v1::Prepare {
-            key_id: Bytes::copy_from_slice(key.id().as_bytes()),
-            epoch: key.package.epoch().0,
-            count: u32::try_from(count).unwrap_or(u32::MAX),
-            sharing: Some(sharing_to_wire(sharing_of(&key.package))),
-        });
-        let node_frame::Body::Commitments(answer) =
-            link.call_or_mark_silent(prepare, self.config.answer_timeout).await?
-        else {
-            return Err(CallError::WrongKind);
-        };
-        Ok(answer.envelopes)
-    }
-
-    /// Verifies commitments and adds them to the pool, yielding to other tasks now and then.
-    async fn pool_commitments(&self, key: &Key, link: &Link, envelopes: Vec<Bytes>) {
-        for envelope in envelopes.into_iter().take(PREPARE_MAX) {
-            match pools::open(self.links.roster(), key, link, envelope) {
-                Some(ready) => self.pools.add(key, link, ready, self.config.nonces_high),
-                None => {
-                    log::warn!(
-                        node = link.index(),
-                        "dropped a nonce commitment that does not verify"
-                    );
-                    return;
-                }
-            }
-            tokio::task::consume_budget().await;
-        }
+        outcomes
     }
 }
 
@@ -522,23 +413,16 @@ async fn calling_together<T>(links: &[Arc<Link>], work: impl Future<Output = T>)
 }
 
 /// Merges the outcomes of all tasks. A permanent failure takes precedence over a retryable one.
-fn merge(ended: Vec<TaskOutcome>, mut found: Observations) -> Outcome {
+fn merge(outcomes: Vec<TaskOutcome>, mut observations: Observations) -> Outcome {
     let mut signed = Signed {
-        signatures: Vec::with_capacity(ended.len()),
+        signatures: Vec::with_capacity(outcomes.len()),
         signers: Vec::new(),
         timings_us: BTreeMap::new(),
     };
 
     let mut failure = None;
-    for outcome in ended {
-        found.culprits.extend(outcome.found.culprits);
-        found.alarms.extend(outcome.found.alarms);
-        found.unexplained.extend(outcome.found.unexplained);
-        found.asked.extend(outcome.found.asked);
-        found.gave.extend(outcome.found.gave);
-        found.refused.extend(outcome.found.refused);
-        found.full.extend(outcome.found.full);
-
+    for outcome in outcomes {
+        observations.add(outcome.observations);
         match (outcome.result, &failure) {
             (Ok(task), _) => {
                 signed.signatures.push(task.signature);
@@ -557,8 +441,8 @@ fn merge(ended: Vec<TaskOutcome>, mut found: Observations) -> Outcome {
     signed.signers.sort_unstable();
     signed.signers.dedup();
     // A node that refused one task may have reserved quota for another task of the request.
-    found.refused = found.refused.difference(&found.gave).copied().collect();
-    found.alarms.sort_unstable();
-    found.alarms.dedup();
-    Outcome { result: failure.map_or(Ok(signed), Err), found }
+    observations.refused.retain(|node| !observations.contributed.contains(node));
+    observations.alarms.sort_unstable();
+    observations.alarms.dedup();
+    Outcome { result: failure.map_or(Ok(signed), Err), observations }
 }

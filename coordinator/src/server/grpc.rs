@@ -11,7 +11,8 @@ use quorate_coordinator_engine::{
     links::LinkService,
 };
 use quorate_proto::{
-    FILE_DESCRIPTOR_SET, limits,
+    FILE_DESCRIPTOR_SET,
+    limits::{ANSWER, COORDINATOR_FRAME, NODE_FRAME, READING, RECORDS, REQUEST, SMALL},
     v1::{
         address_book_server::AddressBookServer, allowances_server::AllowancesServer,
         audit_server::AuditServer, books_server::BooksServer, budgets_server::BudgetsServer,
@@ -27,6 +28,7 @@ use quorate_proto::{
         transfers_server::TransfersServer,
     },
 };
+use quorate_service::record::MESSAGE_BYTES;
 use quorate_tls::acceptor::{self, Incoming};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -37,6 +39,14 @@ use crate::health::GrpcHealth;
 
 /// Maximum concurrent calls per connection. Nodes and busy backends use one connection each.
 const CALLS_PER_CONNECTION: usize = 512;
+
+/// Sets the longest message that a service receives and, optionally, the longest that it sends. The
+/// generated servers share no trait for these methods.
+macro_rules! limited {
+    ($service:expr, $receives:expr $(, $sends:expr)?) => {
+        $service.max_decoding_message_size($receives)$(.max_encoding_message_size($sends))?
+    };
+}
 
 /// A running gRPC server.
 pub(super) struct GrpcServer {
@@ -72,97 +82,30 @@ pub(super) async fn start(
         .layer(layer_fn(move |services: Routes| Counted::new(services, Arc::clone(&unread))))
         .add_service(health_service)
         .add_service(reflection)
-        .add_service(AuditServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(
-            NodeWitnessServer::new(engine.audit.witnesses())
-                .max_decoding_message_size(quorate_service::record::MESSAGE_BYTES),
-        )
-        .add_service(
-            AllowancesServer::new(api.clone()).max_decoding_message_size(allowances::MAX_REPORT),
-        )
-        .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(FitnessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(MembersServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(RecoveryServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(
-            NodeRecoveryServer::new(engine.supervisor.recovery_streams())
-                .max_decoding_message_size(limits::SMALL),
-        )
-        .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(
-            NodeReaderServer::new(engine.requests.summary_streams())
-                .max_decoding_message_size(limits::READING),
-        )
-        .add_service(
-            AddressBookServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            ReceiptsServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            ProposalsServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            RestrictionsServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            QuorateServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            TransfersServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            ClosingsServer::new(api.clone())
-                .max_decoding_message_size(limits::SMALL)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            BooksServer::new(api.clone())
-                .max_decoding_message_size(books::MAX_CALL)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            BudgetsServer::new(api.clone())
-                .max_decoding_message_size(limits::SMALL)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            QuotesServer::new(api.clone())
-                .max_decoding_message_size(limits::SMALL)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            RecipientsServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            RenewalsServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            OperatorServer::new(api)
-                .max_decoding_message_size(limits::RECORDS)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            NodeLinkServer::new(link_service)
-                .max_decoding_message_size(limits::NODE_FRAME)
-                .max_encoding_message_size(limits::COORDINATOR_FRAME),
-        )
+        .add_service(limited!(AuditServer::new(api.clone()), SMALL))
+        .add_service(limited!(NodeWitnessServer::new(engine.audit.witnesses()), MESSAGE_BYTES))
+        .add_service(limited!(AllowancesServer::new(api.clone()), allowances::MAX_REPORT))
+        .add_service(limited!(ReadinessServer::new(api.clone()), SMALL))
+        .add_service(limited!(FitnessServer::new(api.clone()), SMALL))
+        .add_service(limited!(MembersServer::new(api.clone()), SMALL))
+        .add_service(limited!(RecoveryServer::new(api.clone()), SMALL))
+        .add_service(limited!(NodeRecoveryServer::new(engine.supervisor.recovery_streams()), SMALL))
+        .add_service(limited!(ReadingsServer::new(api.clone()), SMALL))
+        .add_service(limited!(NodeReaderServer::new(engine.requests.summary_streams()), READING))
+        .add_service(limited!(AddressBookServer::new(api.clone()), REQUEST, ANSWER))
+        .add_service(limited!(ReceiptsServer::new(api.clone()), REQUEST, ANSWER))
+        .add_service(limited!(ProposalsServer::new(api.clone()), REQUEST, ANSWER))
+        .add_service(limited!(RestrictionsServer::new(api.clone()), REQUEST, ANSWER))
+        .add_service(limited!(QuorateServer::new(api.clone()), REQUEST, ANSWER))
+        .add_service(limited!(TransfersServer::new(api.clone()), REQUEST, ANSWER))
+        .add_service(limited!(ClosingsServer::new(api.clone()), SMALL, ANSWER))
+        .add_service(limited!(BooksServer::new(api.clone()), books::MAX_CALL, ANSWER))
+        .add_service(limited!(BudgetsServer::new(api.clone()), SMALL, ANSWER))
+        .add_service(limited!(QuotesServer::new(api.clone()), SMALL, ANSWER))
+        .add_service(limited!(RecipientsServer::new(api.clone()), REQUEST, ANSWER))
+        .add_service(limited!(RenewalsServer::new(api.clone()), REQUEST, ANSWER))
+        .add_service(limited!(OperatorServer::new(api), RECORDS, ANSWER))
+        .add_service(limited!(NodeLinkServer::new(link_service), NODE_FRAME, COORDINATOR_FRAME))
         .serve_with_incoming_shutdown(incoming, stopping.clone().cancelled_owned());
 
     let task = tokio::spawn(async move {

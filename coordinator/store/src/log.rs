@@ -52,6 +52,7 @@ macro_rules! log_target {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log_debug {
+    (target: $($event:tt)+) => { ::tracing::debug!(target: $($event)+) };
     ($($event:tt)+) => { ::tracing::debug!(target: $crate::log_target!(), $($event)+) };
 }
 

@@ -1,9 +1,9 @@
 //! Ends the access of a name that the policy has removed, and keeps track of the client
 //! certificates whose names the policy lacks.
 
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
 use quorate_policy::installed::names::party_names;
 use quorate_proto::v1::{Failure, FailureCode};
 use quorate_tls::identity::RoleKind;

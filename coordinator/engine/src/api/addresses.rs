@@ -3,7 +3,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt::Display,
     sync::Arc,
 };
 
@@ -29,7 +28,7 @@ use quorate_proto::v1::{self, Failure, FailureCode, address_book_server::Address
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
-use super::{Api, Calls, lists::DEFAULT_PAGE};
+use super::{Api, Calls, lists::DEFAULT_PAGE, malformed};
 pub use crate::engine::random_nonce;
 use crate::{clock, engine::Governance, tasks::spawn_blocking};
 
@@ -53,10 +52,6 @@ pub struct Draft {
     pub listed: Vec<AddressListEntry>,
 }
 
-fn malformed(message: impl Display, hint: &str) -> Failure {
-    Failure::new(FailureCode::Malformed, message.to_string()).hint(hint)
-}
-
 fn wire_id(record: &RecordId) -> Bytes {
     Bytes::copy_from_slice(record.as_bytes())
 }
@@ -69,24 +64,30 @@ fn position(index: usize) -> u32 {
     u32::try_from(index).unwrap_or(u32::MAX)
 }
 
-/// Returns, for each entry, whether the list has it with the same label and at least its assets.
+/// Returns the positions of the entries that the list has with the same label and at least their
+/// assets.
 fn already_listed(
-    book: &RecordSet,
+    records: &RecordSet,
     list: &ListId,
     entries: &[AddressListEntry],
     now: &Moment,
-) -> Vec<bool> {
+) -> BTreeSet<usize> {
     let states = vec![EntryState::Waiting, EntryState::Active];
     let query =
         EntryQuery { list: Some(list.clone()), states, limit: usize::MAX, ..EntryQuery::default() };
-    let positions: BTreeMap<_, _> =
-        entries.iter().enumerate().map(|(index, it)| (&it.recipient, (index, it))).collect();
-    let mut found = vec![false; entries.len()];
-    for ListedEntry { entry: old, .. } in book.address_entries(&query, now).entries {
-        if let Some((index, new)) = positions.get(&old.recipient)
-            && let Some(flag) = found.get_mut(*index)
+    let by_recipient: BTreeMap<_, _> = entries
+        .iter()
+        .enumerate()
+        .map(|(index, entry)| (&entry.recipient, (index, entry)))
+        .collect();
+
+    let mut found = BTreeSet::new();
+    for ListedEntry { entry: old, .. } in records.address_entries(&query, now).entries {
+        if let Some((index, new)) = by_recipient.get(&old.recipient)
+            && old.label == new.label
+            && old.assets.is_superset(&new.assets)
         {
-            *flag |= old.label == new.label && old.assets.is_superset(&new.assets);
+            found.insert(*index);
         }
     }
     found
@@ -94,12 +95,12 @@ fn already_listed(
 
 /// Sorts by kind, so that truncating a long list drops lookalike labels before addresses.
 fn ranked_warnings(
-    book: &RecordSet,
+    records: &RecordSet,
     entries: &[AddressListEntry],
     known: &KnownAddresses,
     now: &Moment,
 ) -> Vec<EntryWarning> {
-    let mut warnings = book.address_warnings(entries, now);
+    let mut warnings = records.address_warnings(entries, now);
 
     let similar = warnings.iter().filter(|warning| warning.kind == WarningKind::SimilarAddress);
     let warned: BTreeSet<usize> = similar.map(|warning| warning.index).collect();
@@ -134,8 +135,8 @@ impl Calls {
         &self,
         work: impl FnOnce(&RecordSet, &Moment) -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let book = self.api.engine.governance.book();
-        self.run_address_work(move || work(&book, &Moment::of_wall(clock::now_ms()))).await
+        let records = self.api.engine.governance.records();
+        self.run_address_work(move || work(&records, &Moment::of_wall(clock::now_ms()))).await
     }
 
     pub fn address_entries(&self, query: EntryQuery) -> BoxFuture<'_, Result<EntryPage, Failure>> {
@@ -144,7 +145,7 @@ impl Calls {
                 let message = format!("the search is longer than {MAX_SEARCH} bytes");
                 return Err(malformed(message, "search for part of a label or address"));
             }
-            self.scan(move |book, now| book.address_entries(&query, now)).await
+            self.scan(move |records, now| records.address_entries(&query, now)).await
         })
     }
 
@@ -155,16 +156,17 @@ impl Calls {
         entries: Vec<AddressListEntry>,
     ) -> BoxFuture<'_, Result<Draft, Failure>> {
         Box::pin(async move {
-            let draft = move |book: &RecordSet, now: &Moment| {
-                let (mut new, mut listed) = (Vec::new(), Vec::new());
-                let found = already_listed(book, &list, &entries, now);
-                for (entry, is_listed) in entries.into_iter().zip(found) {
-                    if is_listed { listed.push(entry) } else { new.push(entry) }
+            let draft = move |records: &RecordSet, now: &Moment| {
+                let mut new = Vec::new();
+                let mut listed = Vec::new();
+                let found = already_listed(records, &list, &entries, now);
+                for (index, entry) in entries.into_iter().enumerate() {
+                    if found.contains(&index) { listed.push(entry) } else { new.push(entry) }
                 }
                 if new.is_empty() {
                     return Ok(Draft { additions: Vec::new(), listed });
                 }
-                Ok(Draft { additions: book.draft_additions(&list, new, now)?, listed })
+                Ok(Draft { additions: records.draft_additions(&list, new, now)?, listed })
             };
             self.scan(draft).await?.map_err(|error| Governance::address_failure(&error))
         })
@@ -179,14 +181,14 @@ impl Calls {
         Box::pin(async move {
             let recipients = entries.iter().map(|entry| entry.recipient.address).collect();
             let known = self.known_addresses(recipients).await?;
-            self.scan(move |book, now| ranked_warnings(book, &entries, &known, now)).await
+            self.scan(move |records, now| ranked_warnings(records, &entries, &known, now)).await
         })
     }
 
     /// Returns the additions that wait for their delay, oldest first.
     #[must_use]
     pub fn waiting_address_additions(&self) -> Vec<Arc<AcceptedAddition>> {
-        self.api.engine.governance.book().waiting_additions(&Moment::of_wall(clock::now_ms()))
+        self.api.engine.governance.records().waiting_additions(&Moment::of_wall(clock::now_ms()))
     }
 
     pub fn submit_address_record(
@@ -207,27 +209,30 @@ impl Calls {
 }
 
 fn read_query(query: v1::AddressQuery) -> Result<EntryQuery, Failure> {
-    let given = |text: String| Some(text).filter(|text| !text.is_empty());
-    let list = given(query.list).map(|id| ListId::parse(&id)).transpose();
-    let chain = given(query.chain).map(|name| Chain::parse(&name)).transpose();
-    let after = given(query.cursor).map(|cursor| {
-        EntryId::parse(&cursor)
-            .ok_or_else(|| malformed("invalid cursor", "send `next_cursor` unchanged"))
-    });
-    let states = query.states.iter().take(EntryState::ALL.len()).map(|state| {
-        EntryState::parse(state).ok_or_else(|| {
+    let mut read = EntryQuery { search: query.search, ..EntryQuery::default() };
+    if !query.list.is_empty() {
+        let list = ListId::parse(&query.list);
+        read.list = Some(list.map_err(|error| malformed(error, "use the id of an address list"))?);
+    }
+    if !query.chain.is_empty() {
+        let chain = Chain::parse(&query.chain);
+        read.chain =
+            Some(chain.map_err(|error| malformed(error, "use a chain's name in the policy"))?);
+    }
+    for state in query.states.iter().take(EntryState::ALL.len()) {
+        read.states.push(EntryState::parse(state).ok_or_else(|| {
             malformed("no such state", "use waiting, active, inactive, removed or vetoed")
-        })
-    });
+        })?);
+    }
+    if !query.cursor.is_empty() {
+        let after = EntryId::parse(&query.cursor);
+        read.after =
+            Some(after.ok_or_else(|| malformed("invalid cursor", "send `next_cursor` unchanged"))?);
+    }
+
     let limit = if query.limit == 0 { DEFAULT_PAGE } else { query.limit.min(MAX_PAGE) };
-    Ok(EntryQuery {
-        list: list.map_err(|error| malformed(error, "use the id of an address list"))?,
-        chain: chain.map_err(|error| malformed(error, "use a chain's name in the policy"))?,
-        states: states.collect::<Result<_, _>>()?,
-        search: query.search,
-        after: after.transpose()?,
-        limit: usize::try_from(limit).unwrap_or(usize::MAX),
-    })
+    read.limit = usize::try_from(limit).unwrap_or(usize::MAX);
+    Ok(read)
 }
 
 /// Converts an entry to its wire type.
@@ -251,7 +256,8 @@ pub fn show_entry(listed: &ListedEntry) -> v1::ListedAddress {
 
 /// Converts a page to its wire type, shortened to the size of a response.
 fn show_page(page: &EntryPage) -> v1::AddressPage {
-    let (mut entries, mut bytes) = (Vec::new(), 0_usize);
+    let mut entries = Vec::new();
+    let mut bytes = 0_usize;
     let mut last = None;
     for listed in &page.entries {
         if bytes > super::LIST_BYTES {
@@ -277,14 +283,15 @@ fn read_addition(text: &[u8]) -> Result<Addition, Failure> {
 }
 
 fn review(
-    book: &RecordSet,
+    records: &RecordSet,
     addition: Addition,
     warnings: &[EntryWarning],
     now: &Moment,
 ) -> Result<v1::AdditionReview, Failure> {
-    let (list, entries) = (addition.header.list, addition.entries);
-    let listed = already_listed(book, &list, &entries, now).into_iter().enumerate();
-    let drafts = book
+    let list = addition.header.list;
+    let entries = addition.entries;
+    let listed = already_listed(records, &list, &entries, now);
+    let drafts = records
         .draft_additions(&list, entries, now)
         .map_err(|error| Governance::address_failure(&error))?;
     let show = |warning: &EntryWarning| v1::AddressWarning {
@@ -295,7 +302,7 @@ fn review(
     };
     Ok(v1::AdditionReview {
         removals: drafts.iter().flat_map(|draft| &draft.restores).map(wire_id).collect(),
-        listed: listed.filter(|(_, found)| *found).map(|(index, _)| position(index)).collect(),
+        listed: listed.into_iter().map(position).collect(),
         warnings: warnings.iter().take(MAX_WARNINGS).map(show).collect(),
         omitted_warnings: count(warnings.len().saturating_sub(MAX_WARNINGS)),
     })
@@ -321,7 +328,7 @@ impl AddressBook for Api {
         let addition = calls.run_address_work(move || read_addition(&text)).await??;
         let warnings = calls.address_warnings(addition.entries.clone()).await?;
         let reviewed =
-            calls.scan(move |book, now| review(book, addition, &warnings, now)).await??;
+            calls.scan(move |records, now| review(records, addition, &warnings, now)).await??;
         Ok(Response::new(reviewed))
     }
 
@@ -338,14 +345,15 @@ impl AddressBook for Api {
         request: Request<v1::WaitingAdditionsQuery>,
     ) -> Result<Response<v1::WaitingAdditions>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let is_signer = |person: &str| person == request.get_ref().signer;
-        let all = calls.waiting_address_additions().into_iter();
-        let signed = all.filter(|it| it.signers.iter().any(|person| is_signer(person.as_str())));
-        let additions = signed.map(|it| v1::WaitingAddition {
-            record: wire_id(&it.record),
-            list: it.addition.header.list.to_string(),
-            entries: count(it.addition.entries.len()),
-            effective_ms: it.effective_ms,
+        let signer = &request.get_ref().signer;
+        let mut signed = calls.waiting_address_additions();
+        signed.retain(|waiting| waiting.signers.iter().any(|person| person.as_str() == signer));
+
+        let additions = signed.iter().map(|waiting| v1::WaitingAddition {
+            record: wire_id(&waiting.record),
+            list: waiting.addition.header.list.to_string(),
+            entries: count(waiting.addition.entries.len()),
+            effective_ms: waiting.effective_ms,
         });
         Ok(Response::new(v1::WaitingAdditions { additions: additions.collect() }))
     }

@@ -32,7 +32,7 @@ fn malformed(field: &str) -> Failure {
 }
 
 fn is_valid(chain: Chain, allowance: &v1::Allowance) -> bool {
-    let is_address = |text: &String| Address::parse(text).is_ok_and(|it| it.is_on(chain));
+    let is_address = |text: &String| Address::parse(text).is_ok_and(|address| address.is_on(chain));
     ["erc20", "permit2", "operator"].contains(&allowance.standard.as_str())
         && [&allowance.token, &allowance.spender].into_iter().all(is_address)
         && Amount::parse(&allowance.amount).is_ok()
@@ -64,9 +64,10 @@ fn verify(
         return Err(failure.hint("correct the watcher's clock"));
     }
 
-    let wallet = intake::wallet(document, &report.wallet);
-    let wallet = wallet.filter(|wallet| wallet.id.as_str() == report.wallet);
-    let chain = wallet.ok_or_else(|| malformed("wallet"))?.chain;
+    let chain = match intake::wallet(document, &report.wallet) {
+        Some(wallet) if wallet.id.as_str() == report.wallet => wallet.chain,
+        _ => return Err(malformed("wallet")),
+    };
     at_most("allowances", &report.allowances, MAX_ALLOWANCES)?;
     let is_valid = report.allowances.iter().all(|allowance| is_valid(chain, allowance));
     if is_valid { Ok(report) } else { Err(malformed("allowance")) }
@@ -76,13 +77,8 @@ impl Calls {
     /// Returns the latest report of each wallet.
     pub fn allowances(&self) -> BoxFuture<'_, Result<Vec<WalletAllowances>, Failure>> {
         Box::pin(async move {
-            self.api
-                .engine
-                .queries
-                .transfer_store()
-                .allowances(clock::now_ms())
-                .await
-                .map_err(from_store)
+            let store = self.api.engine.queries.transfer_store();
+            store.allowances(clock::now_ms()).await.map_err(from_store)
         })
     }
 
@@ -96,6 +92,7 @@ impl Calls {
             let recorder = self.api.recorder();
             let entry = recorder.entry(Kind::ORDER, "revocation-requested").actor(person);
             let entry = entry.with("wallet", wallet.as_str()).with("allowance", id.as_str());
+
             let store = self.api.engine.queries.transfer_store();
             let stored = store.request_revocation((wallet, id), person.to_owned(), clock::now_ms());
             if !stored.await.map_err(from_store)? {
@@ -117,7 +114,8 @@ impl Allowances for Api {
         &self,
         request: Request<v1::SignedAllowanceReport>,
     ) -> Result<Response<v1::RequestedRevocations>, Status> {
-        let (calls, now_ms) = (self.admit_caller(request.extensions())?, clock::now_ms());
+        let calls = self.admit_caller(request.extensions())?;
+        let now_ms = clock::now_ms();
         let report = verify(calls.active_policy()?.document(), request.get_ref(), now_ms)?;
         let stored = self.engine.queries.transfer_store().report_allowances(report, now_ms);
         let allowances = stored.await.map_err(from_store)?;

@@ -18,7 +18,7 @@ use quorate_proto::{
     v1::{AddressBalances, AddressBalancesQuery, Failure, FailureCode, SignedPages},
 };
 
-use super::Calls;
+use super::{Calls, malformed, non_empty};
 use crate::intake;
 
 mod grpc;
@@ -28,10 +28,6 @@ mod pages;
 pub const MAX_ROWS: u32 = 1_000;
 /// The longest call, in bytes: the pages, each with its signature and framing.
 pub const MAX_CALL: usize = MAX_BATCH_BYTES + MAX_BATCH_PAGES * 128;
-
-fn malformed(message: impl Into<String>, hint: &str) -> Failure {
-    Failure::new(FailureCode::Malformed, message).hint(hint)
-}
 
 fn invalid_cursor() -> Failure {
     malformed("invalid cursor", "send the cursor of the previous answer unchanged, or start again")
@@ -53,9 +49,13 @@ fn bounded(limit: u32, most: u32) -> u32 {
 
 /// Parses `ID` or `ID/7`, and returns the wallet's id.
 fn read_selector(text: &str) -> Result<&str, Failure> {
-    let selector = WalletSelector::parse(text).ok().filter(|it| it.to_child.is_none());
-    let hint = "write a wallet's id, or ID/7 for its deposit address 7";
-    selector.map(|it| it.wallet).ok_or_else(|| malformed("invalid wallet", hint))
+    match WalletSelector::parse(text) {
+        Ok(selector) if selector.to_child.is_none() => Ok(selector.wallet),
+        _ => Err(malformed(
+            "invalid wallet",
+            "write a wallet's id, or ID/7 for its deposit address 7",
+        )),
+    }
 }
 
 fn check_asset(text: &str) -> Result<(), Failure> {
@@ -134,8 +134,11 @@ impl Calls {
     ) -> BoxFuture<'_, Result<AddressBalances, Failure>> {
         Box::pin(async move {
             let AddressBalancesQuery { wallet, asset, page } = query;
-            let asset = (!asset.is_empty()).then_some(asset);
-            asset.as_deref().map(check_asset).transpose()?;
+            let asset = non_empty(asset);
+            if let Some(asset) = &asset {
+                check_asset(asset)?;
+            }
+
             let chain = self.chain_of(read_selector(&wallet)?).ok_or_else(unknown_wallet)?;
             let query = BalanceQuery { wallet, chain, asset, page };
             let balances = self.books().address_balances(query, MAX_ROWS).await;
@@ -193,12 +196,21 @@ impl Calls {
         limit: u32,
     ) -> BoxFuture<'_, Result<RowList, Failure>> {
         Box::pin(async move {
-            filter.wallet.as_deref().map(read_selector).transpose()?;
-            filter.asset.as_deref().map(check_asset).transpose()?;
-            let before = cursor.map(|text| RowPosition::parse(&text).ok_or_else(invalid_cursor));
-            let rows =
-                self.books().book_rows(filter, before.transpose()?, bounded(limit, MAX_ROWS));
-            rows.await.map_err(from_store)
+            if let Some(wallet) = &filter.wallet {
+                read_selector(wallet)?;
+            }
+            if let Some(asset) = &filter.asset {
+                check_asset(asset)?;
+            }
+            let before = match cursor {
+                Some(cursor) => Some(RowPosition::parse(&cursor).ok_or_else(invalid_cursor)?),
+                None => None,
+            };
+
+            self.books()
+                .book_rows(filter, before, bounded(limit, MAX_ROWS))
+                .await
+                .map_err(from_store)
         })
     }
 }

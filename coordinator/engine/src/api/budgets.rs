@@ -34,7 +34,7 @@ impl Budgets for Api {
     ) -> Result<Response<BudgetList>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let id = &request.get_ref().request_id;
-        let id = (!id.is_empty()).then(|| protocol::request_id("request_id", id)).transpose()?;
+        let id = if id.is_empty() { None } else { Some(protocol::request_id("request_id", id)?) };
         Ok(Response::new(calls.budgets(id).await?))
     }
 }

@@ -22,8 +22,7 @@ use quorate_tls::identity::RoleKind;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::{Api, Caller, SignatureAccess};
-use crate::engine::Submitter;
-use crate::error::SubmitError;
+use crate::{engine::Submitter, error::SubmitError};
 
 type NodeNumbers = Vec<u32>;
 
@@ -97,7 +96,8 @@ impl Calls {
                 }
                 Err(SubmitError { failure, key_holder: Some(id) }) => {
                     let failure = self.api.engine.queries.warn_in_failure(id, *failure).await;
-                    let key_holder = (failure.code() == FailureCode::Conflict).then_some(id);
+                    let key_holder =
+                        if failure.code() == FailureCode::Conflict { Some(id) } else { None };
                     Err(SubmitError { key_holder, ..failure.into() })
                 }
                 Err(error) => Err(error),
@@ -106,7 +106,7 @@ impl Calls {
     }
 
     pub fn explain(&self, intent: Bytes) -> BoxFuture<'_, Result<v1::RequestStatus, Failure>> {
-        Box::pin(async move { self.api.engine.requests.explain(intent).await })
+        Box::pin(self.api.engine.requests.explain(intent))
     }
 
     pub fn status(&self, id: RequestId) -> BoxFuture<'_, Result<v1::RequestStatus, Failure>> {
@@ -121,16 +121,16 @@ impl Calls {
     ) -> BoxFuture<'_, Result<(watch::Receiver<v1::RequestStatus>, OwnedSemaphorePermit), Failure>>
     {
         Box::pin(async move {
-            let place = self.api.watcher()?;
+            let slot = self.api.watcher()?;
             match self.api.engine.requests.watch(id).await {
-                Ok(changes) => Ok((changes, place)),
+                Ok(changes) => Ok((changes, slot)),
                 Err(failure) => Err(self.api.engine.queries.warn_in_failure(id, failure).await),
             }
         })
     }
 
     pub fn summaries(&self, id: RequestId) -> BoxFuture<'_, Result<SummaryComparison, Failure>> {
-        Box::pin(async move { self.api.engine.requests.summaries(id).await })
+        Box::pin(self.api.engine.requests.summaries(id))
     }
 
     pub fn page(&self, query: Query) -> BoxFuture<'_, Result<Page, Failure>> {
@@ -220,7 +220,7 @@ impl Calls {
         statements: Vec<Bytes>,
     ) -> BoxFuture<'_, Result<(v1::FreezeState, NodeNumbers), Failure>> {
         Box::pin(async move {
-            let lacking = self.order(statements, &[StatementKind::Freeze]).await?;
+            let lacking = self.apply_actions(statements, &[StatementKind::Freeze]).await?;
             Ok((self.api.engine.governance.freeze_state(), lacking))
         })
     }
@@ -230,7 +230,7 @@ impl Calls {
         statements: Vec<Bytes>,
     ) -> BoxFuture<'_, Result<v1::FreezeState, Failure>> {
         Box::pin(async move {
-            self.order(statements, &[StatementKind::Unfreeze, StatementKind::Lift]).await?;
+            self.apply_actions(statements, &[StatementKind::Unfreeze, StatementKind::Lift]).await?;
             Ok(self.api.engine.governance.freeze_state())
         })
     }
@@ -242,16 +242,16 @@ impl Calls {
         statements: Vec<Bytes>,
     ) -> BoxFuture<'_, Result<(Vec<v1::Suspended>, NodeNumbers), Failure>> {
         Box::pin(async move {
-            let lacking = self.order(statements, &[StatementKind::Suspend]).await?;
+            let lacking = self.apply_actions(statements, &[StatementKind::Suspend]).await?;
             Ok((self.api.engine.governance.suspended(), lacking))
         })
     }
 
-    async fn order(
+    async fn apply_actions(
         &self,
         statements: Vec<Bytes>,
         kinds: &'static [StatementKind],
-    ) -> Result<Vec<u32>, Failure> {
+    ) -> Result<NodeNumbers, Failure> {
         at_most("statements", &statements, MAX_STATEMENTS)?;
         let governance = Arc::clone(&self.api.engine.governance);
         let call = async move { governance.apply_actions(statements, kinds).await };
@@ -347,6 +347,6 @@ impl OperatorCalls {
     }
 
     pub fn events(&self, after: u64, limit: u32) -> BoxFuture<'_, Result<Vec<EventRow>, Failure>> {
-        Box::pin(async move { self.api.engine.queries.events(after, limit).await })
+        Box::pin(self.api.engine.queries.events(after, limit))
     }
 }

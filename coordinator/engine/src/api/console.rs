@@ -31,7 +31,7 @@ impl Api {
         passkey: &'a Passkey,
         assertion: &'a Assertion,
     ) -> BoxFuture<'a, Result<(), Failure>> {
-        Box::pin(async move { self.engine.governance.record_sign_count(passkey, assertion).await })
+        Box::pin(self.engine.governance.record_sign_count(passkey, assertion))
     }
 
     /// Returns the text and signatures of the policy in force.
@@ -46,9 +46,7 @@ impl Api {
         author: String,
         invitee: Option<String>,
     ) -> BoxFuture<'_, Result<PolicyHash, Failure>> {
-        Box::pin(async move {
-            self.engine.governance.open_unsigned_proposal(text, author, invitee).await
-        })
+        Box::pin(self.engine.governance.open_unsigned_proposal(text, author, invitee))
     }
 
     /// Refuses while a pending version keeps any loosening from being accepted.
@@ -83,7 +81,7 @@ impl Calls {
         &'a self,
         record: &'a Record,
     ) -> BoxFuture<'a, Result<Vec<(LimitDemand, Usage)>, Failure>> {
-        Box::pin(async move { self.api.engine.queries.limits_used(record).await })
+        Box::pin(self.api.engine.queries.limits_used(record))
     }
 
     /// Returns the spending on each of these limit counters.
@@ -91,7 +89,7 @@ impl Calls {
         &self,
         meters: Vec<LimitCounter>,
     ) -> BoxFuture<'_, Result<Vec<Spending>, Failure>> {
-        Box::pin(async move { self.api.engine.queries.spending(meters).await })
+        Box::pin(self.api.engine.queries.spending(meters))
     }
 
     /// Decodes a request under the current policy.
@@ -116,9 +114,7 @@ impl Calls {
         credential: &'a str,
         decision: Decision,
     ) -> BoxFuture<'a, Result<String, Failure>> {
-        Box::pin(async move {
-            self.api.engine.requests.vote_text(id, person, credential, decision).await
-        })
+        Box::pin(self.api.engine.requests.vote_text(id, person, credential, decision))
     }
 
     /// Returns the common fields of a new statement.
@@ -163,17 +159,17 @@ impl Calls {
     /// Returns a snapshot of the governance records.
     #[must_use]
     pub fn governance_records(&self) -> Arc<RecordSet> {
-        self.api.engine.governance.book()
+        self.api.engine.governance.records()
     }
 
     /// Returns every change that is collecting signatures.
     pub fn collections(&self) -> BoxFuture<'_, Result<Vec<Collection>, Failure>> {
-        Box::pin(async move { self.api.engine.governance.collections().await })
+        Box::pin(self.api.engine.governance.collections())
     }
 
     /// Returns the text of a proposal.
     pub fn proposal_text(&self, id: [u8; 32]) -> BoxFuture<'_, Result<String, Failure>> {
-        Box::pin(async move { self.api.engine.governance.proposal_text(id).await })
+        Box::pin(self.api.engine.governance.proposal_text(id))
     }
 
     /// Discards a proposal for a person whom the console has authenticated.
@@ -182,6 +178,6 @@ impl Calls {
         id: &'a [u8; 32],
         person: &'a str,
     ) -> BoxFuture<'a, Result<(), Failure>> {
-        Box::pin(async move { self.api.engine.governance.discard_proposal(id, person).await })
+        Box::pin(self.api.engine.governance.discard_proposal(id, person))
     }
 }

@@ -1,11 +1,13 @@
 //! Describes wallets, nodes and the cluster for callers.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 use prost::bytes::Bytes;
-use quorate_core::id::{KeyId, NodeId, PartyIndex};
+use quorate_core::id::{KeyId, PartyIndex};
 use quorate_policy::{
-    address, document::relayer::relayers, optional_families::OptionalFamilies,
+    address,
+    document::{Wallet, relayer::relayers},
+    optional_families::OptionalFamilies,
     transaction::WalletKeys as _,
 };
 use quorate_proto::{
@@ -20,10 +22,7 @@ use quorate_proto::{
 use tonic::{Request, Response, Status};
 
 use super::Api;
-use crate::{
-    clock,
-    links::{Link, version_refusal},
-};
+use crate::{clock, links::version_refusal};
 
 #[tonic::async_trait]
 impl Readiness for Api {
@@ -84,16 +83,21 @@ impl Api {
     fn former_members(&self, key_id: &KeyId) -> Option<FormerMembers> {
         let key = self.engine.key_lifecycle.keys().get(key_id).filter(|key| !key.ended)?;
         let links = &self.engine.links;
-        let if_retired = |node: NodeId| {
+
+        let mut nodes = Vec::new();
+        for node in key.removed_in_absence() {
             let index = links.roster().index(&node).map(PartyIndex::get);
-            index.is_none_or(|index| links.is_retired(index)).then(|| FormerMember {
-                node_id: Bytes::copy_from_slice(node.as_bytes()),
-                index: index.map(u32::from),
-            })
-        };
-        let mut nodes = Vec::from_iter(key.removed_in_absence().into_iter().filter_map(if_retired));
+            if index.is_none_or(|index| links.is_retired(index)) {
+                let node_id = Bytes::copy_from_slice(node.as_bytes());
+                nodes.push(FormerMember { node_id, index: index.map(u32::from) });
+            }
+        }
+        if nodes.is_empty() {
+            return None;
+        }
+
         nodes.sort_by_key(|node| node.index);
-        (!nodes.is_empty()).then(|| FormerMembers {
+        Some(FormerMembers {
             key_id: Bytes::copy_from_slice(key_id.as_bytes()),
             key_name: key.row.name.clone(),
             nodes,
@@ -118,7 +122,7 @@ impl Api {
         }
     }
 
-    pub(super) fn wallet_info(&self, wallet: &quorate_policy::document::Wallet) -> v1::WalletInfo {
+    pub(super) fn wallet_info(&self, wallet: &Wallet) -> v1::WalletInfo {
         let mut info = v1::WalletInfo {
             id: wallet.id.to_string(),
             chain: wallet.chain.to_string(),
@@ -138,9 +142,8 @@ impl Api {
             info.public_package = key.package.encode().into();
             info.key_name.clone_from(&key.row.name);
             info.confirmations = self.engine.key_lifecycle.confirmations_of(&key);
-            info.ready = !key.ended
-                && self.engine.key_lifecycle.active_on(&key).len()
-                    >= usize::from(key.package.params().threshold());
+            info.ready =
+                !key.ended && self.engine.key_lifecycle.active_on(&key).len() >= key.threshold();
         }
         info
     }
@@ -156,11 +159,14 @@ impl Api {
             ];
         }
 
-        let status = links.get(index).and_then(|link| link.status());
-        // The node itself says what it waits for, and its records are provisional.
-        let status = status.filter(|status| status.catching_up.is_empty());
-        let mut behind =
-            status.map_or_else(Vec::new, |status| self.engine.governance.differences(&status));
+        let mut behind = match links.get(index).and_then(|link| link.status()) {
+            // A node that catches up says itself what it waits for, and its records are
+            // provisional.
+            Some(status) if status.catching_up.is_empty() => {
+                self.engine.governance.differences(&status)
+            }
+            _ => Vec::new(),
+        };
         if let Some(apart) = links.incompatibility(index) {
             let refusal = version_refusal(index, apart);
             if behind.is_empty() {
@@ -173,17 +179,17 @@ impl Api {
 
     /// Returns a chain family that the policy in force names and a connected node's build lacks.
     fn missing_family(&self, index: u16) -> Option<String> {
-        let (link, policy) = (self.engine.links.get(index)?, self.engine.governance.policy().ok()?);
+        let link = self.engine.links.get(index)?;
+        let policy = self.engine.governance.policy().ok()?;
         let needed = OptionalFamilies::of_policy(policy.document());
         needed.missing_from(link.families()).next().map(str::to_owned)
     }
 
     /// Describes any fault of the coordinator's own clock.
     fn clock_state(&self) -> Option<v1::ClockState> {
-        let links = self.engine.links.all();
-        let has_clock = |link: &&Arc<Link>| link.status().is_some_and(|it| it.clock_ms > 0);
-        let offsets = links.iter().filter(has_clock).map(|link| link.offset_ms());
-        clock::state(offsets.collect())
+        let mut links = self.engine.links.all();
+        links.retain(|link| link.status().is_some_and(|status| status.clock_ms > 0));
+        clock::state(links.iter().map(|link| link.offset_ms()).collect())
     }
 
     pub(super) fn node_info(&self, index: PartyIndex) -> v1::NodeInfo {

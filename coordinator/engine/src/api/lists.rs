@@ -4,9 +4,9 @@ use quorate_coordinator_store::{
     state::State,
     store::lists::{ListCursor, Page, Query},
 };
-use quorate_proto::v1::{self, Failure, FailureCode};
+use quorate_proto::v1::{self, Failure};
 
-use super::LIST_BYTES;
+use super::{LIST_BYTES, malformed, non_empty};
 
 /// Maximum page size.
 pub const MAX_PAGE: u32 = 500;
@@ -14,21 +14,12 @@ pub const MAX_PAGE: u32 = 500;
 /// Default page size.
 pub const DEFAULT_PAGE: u32 = 100;
 
-fn malformed(message: &str, hint: &str) -> Failure {
-    Failure::new(FailureCode::Malformed, message).hint(hint)
-}
-
 /// Parses a list query.
 ///
 /// # Errors
 /// `MALFORMED` for an unknown state, a time range that ends before it starts, or an invalid page
 /// token.
 pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
-    let state = (!query.state.is_empty()).then(|| {
-        State::parse(&query.state)
-            .ok_or_else(|| malformed("no such state", "use a state's name in lower case"))
-    });
-
     let until_ms = match query.created_until_ms {
         0 => u64::MAX,
         until_ms => until_ms,
@@ -38,18 +29,22 @@ pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
         return Err(malformed(message, "swap the two times"));
     }
 
-    let after = (!query.page.is_empty()).then(|| {
-        ListCursor::from_bytes(&query.page).ok_or_else(|| {
-            malformed("page is not a valid page token", "send `next_page` unchanged")
-        })
-    });
+    let state = State::parse(&query.state);
+    if state.is_none() && !query.state.is_empty() {
+        return Err(malformed("no such state", "use a state's name in lower case"));
+    }
+
+    let after = ListCursor::from_bytes(&query.page);
+    if after.is_none() && !query.page.is_empty() {
+        return Err(malformed("page is not a valid page token", "send `next_page` unchanged"));
+    }
 
     Ok(Query {
-        state: state.transpose()?,
-        wallet: (!query.wallet.is_empty()).then_some(query.wallet),
+        state,
+        wallet: non_empty(query.wallet),
         from_ms: query.created_from_ms,
         until_ms,
-        after: after.transpose()?,
+        after,
         limit: match query.limit {
             0 => DEFAULT_PAGE,
             limit => limit.min(MAX_PAGE),
@@ -60,6 +55,6 @@ pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
 
 /// Converts a page to its wire type.
 pub(super) fn show(page: Page) -> v1::RequestList {
-    let next = page.next.map(|place| place.to_bytes().to_vec());
+    let next = page.next.map(|cursor| cursor.to_bytes().to_vec());
     v1::RequestList { requests: page.requests, next_page: next.unwrap_or_default().into() }
 }

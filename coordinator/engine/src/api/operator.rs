@@ -1,9 +1,12 @@
 //! The gRPC service for operators. Approvers may also read keys and governance records, read and
 //! submit key operations, and submit signed policies.
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
 use prost::Message as _;
 use quorate_proto::v1::{self, Failure, operator_server::Operator};
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -16,20 +19,33 @@ use crate::engine::is_final;
 /// Changes of a key operation within this interval are sent as one update.
 const COALESCE: Duration = Duration::from_millis(20);
 
-/// Returns an operation's status with only the keys that changed since `known`.
-fn changes(known: Option<&v1::OrderStatus>, status: &v1::OrderStatus) -> v1::OrderStatus {
-    let mut told = status.clone();
-    if let Some(known) = known {
-        told.keys.retain(|key| !known.keys.contains(key));
-    }
-    told
+type ProgressStream = BoxStream<'static, Result<v1::DkgProgress, Status>>;
+type OrderStream = BoxStream<'static, Result<v1::OrderStatus, Status>>;
+
+/// A caller's subscription to the status of one key operation.
+struct Subscription {
+    changes: watch::Receiver<v1::OrderStatus>,
+    last_status: Option<v1::OrderStatus>,
+    /// Bounds the number of subscriptions.
+    _slot: OwnedSemaphorePermit,
 }
 
-type ProgressStream = Pin<Box<dyn Stream<Item = Result<v1::DkgProgress, Status>> + Send>>;
+impl Subscription {
+    /// Returns the first status at once, and each later one with only the keys that have changed.
+    async fn next_update(&mut self) -> Option<v1::OrderStatus> {
+        if self.last_status.is_some() {
+            self.changes.changed().await.ok()?;
+            // A final state is sent at once, since nothing follows it.
+            drop(tokio::time::timeout(COALESCE, self.changes.wait_for(is_final)).await);
+        }
 
-/// The state of a `WatchOrder` stream: the channel, the last status sent, and the watcher slot.
-type Watching = (watch::Receiver<v1::OrderStatus>, Option<v1::OrderStatus>, OwnedSemaphorePermit);
-type OrderStream = Pin<Box<dyn Stream<Item = Result<v1::OrderStatus, Status>> + Send>>;
+        let mut update = self.changes.borrow_and_update().clone();
+        if let Some(previous) = self.last_status.replace(update.clone()) {
+            update.keys.retain(|key| !previous.keys.contains(key));
+        }
+        Some(update)
+    }
+}
 
 impl Api {
     fn operator(&self, extensions: &Extensions) -> Result<OperatorCalls, Failure> {
@@ -60,22 +76,19 @@ impl Operator for Api {
     ) -> Result<Response<OrderStream>, Status> {
         let caller = self.caller(request.extensions())?;
         let calls = self.admit_approver(&caller)?;
-        let followed = calls.follow_order(&request.into_inner().request_id)?;
-        let place = calls.watcher()?;
+        let subscription = Subscription {
+            changes: calls.follow_order(&request.into_inner().request_id)?,
+            last_status: None,
+            _slot: calls.watcher()?,
+        };
+
         let stopping = self.stopping.clone().cancelled_owned();
-        let stream =
-            stream::unfold(Some((followed, None, place)), |state: Option<Watching>| async move {
-                let (mut followed, known, place) = state?;
-                if known.is_some() {
-                    followed.changed().await.ok()?;
-                    // A final state is sent at once, since nothing follows it.
-                    drop(tokio::time::timeout(COALESCE, followed.wait_for(is_final)).await);
-                }
-                let status = followed.borrow_and_update().clone();
-                let told = changes(known.as_ref(), &status);
-                let next = (!is_final(&status)).then_some((followed, Some(status), place));
-                Some((told, next))
-            });
+        let stream = stream::unfold(Some(subscription), |subscription| async move {
+            let mut subscription = subscription?;
+            let update = subscription.next_update().await?;
+            let rest = if is_final(&update) { None } else { Some(subscription) };
+            Some((update, rest))
+        });
 
         let api = self.clone();
         let stream = stream.map(move |status| {
@@ -92,12 +105,11 @@ impl Operator for Api {
         let calls = self.approver(request.extensions())?;
         let query = request.into_inner();
         let mut orders = calls.orders(query.ended, query.limit);
-        let mut bytes_left = LIST_BYTES;
+
+        let mut bytes = 0_usize;
         orders.retain(|order| {
-            let size = order.encoded_len();
-            let fits = size <= bytes_left;
-            bytes_left = if fits { bytes_left.saturating_sub(size) } else { 0 };
-            fits
+            bytes = bytes.saturating_add(order.encoded_len());
+            bytes <= LIST_BYTES
         });
         Ok(Response::new(v1::OrderList { orders }))
     }
@@ -125,8 +137,8 @@ impl Operator for Api {
         request: Request<v1::CreateKeyRequest>,
     ) -> Result<Response<ProgressStream>, Status> {
         self.operator(request.extensions())?;
-        let (key_lifecycle, request) =
-            (Arc::clone(&self.engine.key_lifecycle), request.into_inner());
+        let key_lifecycle = Arc::clone(&self.engine.key_lifecycle);
+        let request = request.into_inner();
         let progress =
             self.run_to_completion(async move { key_lifecycle.create_key(request).await }).await?;
         let stopping = self.stopping.clone().cancelled_owned();
@@ -181,7 +193,8 @@ impl Operator for Api {
         request: Request<v1::Records>,
     ) -> Result<Response<v1::PolicyInfo>, Status> {
         self.operator(request.extensions())?;
-        let (governance, records) = (Arc::clone(&self.engine.governance), request.into_inner());
+        let governance = Arc::clone(&self.engine.governance);
+        let records = request.into_inner();
         let imported =
             self.run_to_completion(async move { governance.import_records(records).await });
         Ok(Response::new(imported.await?))

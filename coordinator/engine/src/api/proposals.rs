@@ -12,7 +12,7 @@ use quorate_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{Api, Calls};
+use super::{Api, Calls, non_empty};
 use crate::collection::{Collection, MAX_NAMES};
 
 /// Maximum changes in one list.
@@ -26,7 +26,7 @@ fn describe_operation(status: v1::OrderStatus) -> v1::WaitingItem {
     v1::WaitingItem {
         kind: "key_operation".to_owned(),
         summary: format!("a key operation ({})", status.kind),
-        signed: statements.map(|one| one.person().to_owned()).collect(),
+        signed: statements.map(|signed| signed.person().to_owned()).collect(),
         id: status.request_id,
         missing: status.missing,
         expires_ms: status.expires_ms,
@@ -95,7 +95,7 @@ impl Calls {
             let collections = collections.ok().and_then(Result::ok);
 
             let is_wanted =
-                |it: &&Collection| signer.is_none_or(|name| it.candidates().contains(name));
+                |open: &&Collection| signer.is_none_or(|name| open.candidates().contains(name));
             let mut changes = match signer {
                 Some(_) => Vec::new(),
                 None => self.waiting_without_proposals(),
@@ -150,7 +150,8 @@ impl Proposals for Api {
         request: Request<v1::ProposalStatement>,
     ) -> Result<Response<v1::ProposalDiscarded>, Status> {
         self.admit_caller(request.extensions())?;
-        let (governance, cancel) = (Arc::clone(&self.engine.governance), request.into_inner());
+        let governance = Arc::clone(&self.engine.governance);
+        let cancel = request.into_inner();
         self.run_to_completion(async move { governance.cancel_proposal(&cancel.statement).await })
             .await?;
         Ok(Response::new(v1::ProposalDiscarded {}))
@@ -161,7 +162,7 @@ impl Proposals for Api {
         request: Request<v1::WaitingQuery>,
     ) -> Result<Response<v1::WaitingList>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let signer = Some(request.into_inner().signer).filter(|name| !name.is_empty());
+        let signer = non_empty(request.into_inner().signer);
         Ok(Response::new(calls.waiting_changes(signer.as_deref()).await))
     }
 }

@@ -1,8 +1,6 @@
 //! The gRPC service for clients.
 
-use std::pin::Pin;
-
-use futures_util::{Stream, StreamExt as _};
+use futures_util::{StreamExt as _, stream::BoxStream};
 use quorate_coordinator_store::store::RequestId;
 use quorate_proto::{
     convert::protocol,
@@ -14,7 +12,7 @@ use tonic::{Request, Response, Status};
 
 use super::{Api, lists};
 
-type StatusStream = Pin<Box<dyn Stream<Item = Result<v1::RequestStatus, Status>> + Send>>;
+type StatusStream = BoxStream<'static, Result<v1::RequestStatus, Status>>;
 
 pub(super) fn request_id(bytes: &[u8]) -> Result<RequestId, Failure> {
     Ok(protocol::request_id("request_id", bytes)?)

@@ -58,8 +58,8 @@ impl Receipts for Api {
         }
         let destinations: Vec<_> =
             destinations.into_iter().map(read_destination).collect::<Result<_, _>>()?;
-        let book = self.engine.governance.book();
-        let search = move || book.past_entries(&destinations, policy_version, signed_ms);
+        let records = self.engine.governance.records();
+        let search = move || records.past_entries(&destinations, policy_version, signed_ms);
         let entries = calls.run_address_work(search).await?.iter().map(show_position).collect();
         Ok(Response::new(EntryPositions { entries }))
     }
@@ -72,9 +72,9 @@ impl Receipts for Api {
         let id = request.get_ref().id.as_ref().try_into().map(RecordId::from_bytes);
         let id = id.map_err(|_| malformed("a record ID has 32 bytes"))?;
 
-        let book = self.engine.governance.book();
-        let addition = book.accepted_addition(&id);
-        let signed = match book.accepted(&id) {
+        let records = self.engine.governance.records();
+        let addition = records.accepted_addition(&id);
+        let signed = match records.accepted(&id) {
             Some((GovernanceRecord::Policy(signed), _)) if addition.is_some() => Some(signed),
             found => found.and_then(|(record, _)| record.version()),
         };
@@ -85,14 +85,14 @@ impl Receipts for Api {
         })?;
 
         // The signature of a suspended key is stored too, and a receipt could not tell it apart.
-        let has_counted = |one: &&SignedStatement| {
-            let signers = addition.as_ref().map(|it| &it.signers);
-            signers.is_none_or(|all| all.iter().any(|id| id.as_str() == one.person()))
+        let has_counted = |signature: &&SignedStatement| match &addition {
+            Some(addition) => addition.signers.iter().any(|id| id.as_str() == signature.person()),
+            None => true,
         };
         let signatures = signed.signatures.iter().filter(has_counted);
         Ok(Response::new(SignedRecord {
             document: Bytes::copy_from_slice(&signed.document),
-            signatures: signatures.map(|one| one.encode().into()).collect(),
+            signatures: signatures.map(|signature| signature.encode().into()).collect(),
         }))
     }
 }

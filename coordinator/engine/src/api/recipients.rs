@@ -8,13 +8,13 @@ use quorate_policy::{
 use quorate_proto::{
     limits::MAX_COMPARED_ADDRESSES,
     v1::{
-        Failure, FailureCode, KnownAddressEntry, KnownAddressList, KnownAddressQuery,
+        Failure, KnownAddressEntry, KnownAddressList, KnownAddressQuery,
         recipients_server::Recipients,
     },
 };
 use tonic::{Request, Response, Status};
 
-use super::{Api, Calls};
+use super::{Api, Calls, malformed};
 use crate::clock;
 
 impl Calls {
@@ -47,15 +47,15 @@ impl Calls {
 fn read_query(query: &KnownAddressQuery) -> Result<Vec<Address>, Failure> {
     if query.addresses.len() > MAX_COMPARED_ADDRESSES {
         let message = format!("the query has more than {MAX_COMPARED_ADDRESSES} addresses");
-        return Err(
-            Failure::new(FailureCode::Malformed, message).hint("send them in several calls")
-        );
+        return Err(malformed(message, "send them in several calls"));
     }
 
     let read = |(index, text): (usize, &String)| {
         Address::parse(text).map_err(|_| {
-            Failure::new(FailureCode::Malformed, format!("addresses[{index}] is not an address"))
-                .hint("send each address in its canonical spelling")
+            malformed(
+                format!("addresses[{index}] is not an address"),
+                "send each address in its canonical spelling",
+            )
         })
     };
     query.addresses.iter().enumerate().map(read).collect()

@@ -74,8 +74,8 @@ fn verify_batch(
 
     at_most("certificates", &batch.certificates, MAX_ITEMS)?;
     check_single(LIST, &batch.crl)?;
-    let trust = Trust::parse(ca, batch.crl.as_bytes(), now()).map_err(|e| refused(LIST, e))?;
-    let list = Revocations::read(&batch.crl).map_err(|e| refused(LIST, e))?;
+    let trust = Trust::parse(ca, batch.crl.as_bytes(), now()).map_err(|why| refused(LIST, why))?;
+    let list = Revocations::read(&batch.crl).map_err(|why| refused(LIST, why))?;
     let mut files = vec![RenewalFile {
         kind: RenewalKind::RevocationList,
         name: list_name(ca),
@@ -156,15 +156,16 @@ impl Renewals for Api {
             let failure = Failure::new(FailureCode::Malformed, "invalid renewal request or slot");
             return Err(failure.hint("see renewals.proto for their limits").into());
         }
+
+        // An empty request clears its slot.
+        let expires_ms =
+            if content.is_empty() { 0 } else { clock::now_ms().saturating_add(REQUEST_MS) };
         let file = RenewalFile {
             kind: RenewalKind::Request,
             // The slot comes first, so that a full list omits no holder's own request for another's.
             name: format!("{slot:02} {} {holder}", peer.role),
             version: 0,
-            expires_ms: match content.as_str() {
-                "" => 0,
-                _ => clock::now_ms().saturating_add(REQUEST_MS),
-            },
+            expires_ms,
             content: content.clone(),
         };
         self.put_files(vec![file]).await?;
@@ -186,7 +187,8 @@ impl Renewals for Api {
         request: Request<CertificateBatch>,
     ) -> Result<Response<CertificatesPublished>, Status> {
         self.admit_caller(request.extensions())?;
-        let (cluster, ca) = (self.read_cluster().await?, self.read_ca().await?);
+        let cluster = self.read_cluster().await?;
+        let ca = self.read_ca().await?;
         self.put_files(verify_batch(request.into_inner(), &cluster, &ca)?).await?;
         let newest = self.stored_file(RenewalKind::RevocationList, list_name(&ca)).await?;
         let crl_number = Revocations::read(&newest).map_or(0, |list| list.number);
@@ -198,7 +200,8 @@ impl Renewals for Api {
         request: Request<CertificateQuery>,
     ) -> Result<Response<PublishedCertificate>, Status> {
         self.admit_holder(request.extensions())?;
-        let (pin, ca) = (hex::encode(&request.get_ref().pin), self.read_ca().await?);
+        let pin = hex::encode(&request.get_ref().pin);
+        let ca = self.read_ca().await?;
         Ok(Response::new(PublishedCertificate {
             certificate: self.stored_file(RenewalKind::Certificate, pin).await?,
             crl: self.stored_file(RenewalKind::RevocationList, list_name(&ca)).await?,

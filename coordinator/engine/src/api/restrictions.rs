@@ -1,10 +1,9 @@
 //! Restrictions, for gRPC and HTTP. Any admitted caller may submit one; its signatures authorise
 //! it.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use quorate_policy::records::RecordId;
 use quorate_proto::{
     convert::records::record_names,
     v1::{self, Failure, restrictions_server::Restrictions},
@@ -24,11 +23,6 @@ impl Calls {
             self.api.run_to_completion(call).await
         })
     }
-
-    /// Returns the restrictions in force, except those in `have`, as many as fit a response.
-    fn restrictions(&self, have: &BTreeSet<RecordId>) -> Vec<v1::RestrictionInfo> {
-        self.api.engine.governance.restrictions(have, LIST_BYTES)
-    }
 }
 
 #[tonic::async_trait]
@@ -45,9 +39,9 @@ impl Restrictions for Api {
         &self,
         request: Request<v1::RecordsQuery>,
     ) -> Result<Response<v1::RestrictionList>, Status> {
-        let calls = self.admit_caller(request.extensions())?;
-        let have = record_names(request.get_ref()).map_err(Failure::from)?;
-        let restrictions = calls.restrictions(&have.into_iter().collect());
+        self.admit_caller(request.extensions())?;
+        let have = record_names(request.get_ref()).map_err(Failure::from)?.into_iter().collect();
+        let restrictions = self.engine.governance.restrictions(&have, LIST_BYTES);
         Ok(Response::new(v1::RestrictionList { restrictions }))
     }
 }

@@ -64,12 +64,14 @@ impl SignatureAccess {
 
     /// Removes the signatures from a request unless the caller receives them.
     pub(super) fn redact(&self, api: &Api, status: &mut v1::RequestStatus) {
-        if *self == Self::All || status.signatures.is_empty() && status.signature.is_empty() {
+        let is_signed = !status.signatures.is_empty() || !status.signature.is_empty();
+        if *self == Self::All || !is_signed {
             return;
         }
         if self.allows_request(&status.signed_intent) || api.only_revokes(&status.signed_intent) {
             return;
         }
+
         status.signature.clear();
         status.signatures.clear();
         status.signed_tx.clear();

@@ -15,7 +15,7 @@ impl Readings for Api {
         let calls = self.admit_caller(request.extensions())?;
         let id = request_id(&request.into_inner().request_id)?;
         let readings = calls.summaries(id).await?;
-        let signed = readings.nodes().iter().filter_map(|it| it.signed.as_ref());
+        let signed = readings.nodes().iter().filter_map(|node| node.signed.as_ref());
         let signed = signed.map(|signed| v1::SignedReading {
             text: signed.text(),
             signature: signed.signature().to_vec().into(),

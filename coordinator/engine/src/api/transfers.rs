@@ -44,6 +44,7 @@ pub use self::status::ShownTransfer;
 use super::{
     Calls, LIST_BYTES,
     lists::{DEFAULT_PAGE, MAX_PAGE},
+    malformed,
 };
 use crate::{engine::is_same_payment, error::SubmitError, intake};
 
@@ -57,10 +58,6 @@ const MAX_DRAFT_FIELD: usize = 256;
 
 const CHECK_ENCODING: &str =
     "check how the client encodes the transfer; the same bytes will fail again";
-
-fn malformed(message: impl Into<String>, hint: &str) -> Failure {
-    Failure::new(FailureCode::Malformed, message).hint(hint)
-}
 
 fn is_printable(text: &str, max: usize) -> bool {
     text.len() <= max && text.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic())

@@ -53,8 +53,9 @@ impl Config {
     #[doc(hidden)]
     #[must_use]
     pub fn explorer_url(&self, chain: &str, hash: &str) -> Option<String> {
-        let is_hash = !hash.is_empty() && hash.bytes().all(|byte| byte.is_ascii_alphanumeric());
-        let template = self.explorers.get(chain).filter(|_| is_hash)?;
-        Some(template.replacen(PLACEHOLDER, hash, 1))
+        if hash.is_empty() || !hash.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+            return None;
+        }
+        Some(self.explorers.get(chain)?.replacen(PLACEHOLDER, hash, 1))
     }
 }

@@ -95,13 +95,16 @@ impl Origin {
         };
         let rest = rest.strip_suffix(usual_port).unwrap_or(rest);
         let authority: Authority = rest.parse().ok()?;
+
         let host = authority.host();
         let is_plain =
             rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte));
         let has_good_port = host == rest || authority.port_u16().is_some_and(|port| port > 0);
         let is_protected = scheme == "https" || is_this_machine(host);
-        (is_plain && !host.is_empty() && has_good_port && is_protected)
-            .then(|| Self { text: format!("{scheme}://{rest}"), authority })
+        if !is_plain || host.is_empty() || !has_good_port || !is_protected {
+            return None;
+        }
+        Some(Self { text: format!("{scheme}://{rest}"), authority })
     }
 
     /// As in the header `Origin`: `https://pay.example.com`.
@@ -133,7 +136,9 @@ impl Origin {
 #[must_use]
 pub fn is_this_machine(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host == "localhost" || host.ends_with(".localhost") || address.is_ok_and(|it| it.is_loopback())
+    host == "localhost"
+        || host.ends_with(".localhost")
+        || address.is_ok_and(|address| address.is_loopback())
 }
 
 /// Returns `None` if the table is absent, or invalid; problems are reported to the reader.
@@ -153,21 +158,7 @@ pub(super) fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Http> {
         reader.complain(TABLE, "listen", "http.listen needs a port other than 0");
     }
 
-    let local = format!("http://localhost:{}", listen.map_or(80, |listen| listen.port().max(1)));
-    let origin = reader.text(TABLE, "origin", is_plain.then_some(local.as_str()));
-    let origin = origin.and_then(|text| {
-        let origin =
-            Origin::parse(&text).filter(|origin| tls.is_none() || origin.is_https() != is_plain);
-        if origin.is_none() {
-            let like = if is_plain { local.as_str() } else { "https://pay.example.com" };
-            reader.complain(
-                TABLE,
-                "origin",
-                format!("with this http.tls, http.origin must be like \"{like}\", without a path"),
-            );
-        }
-        origin
-    });
+    let origin = read_origin(reader, listen, tls.as_ref());
 
     let console = reader.flag(TABLE, "console", true);
     let operators = list(reader, "operators", "a name of the policy", |name| {
@@ -202,17 +193,45 @@ pub(super) fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Http> {
     })
 }
 
+/// Reads the origin, whose scheme must match the TLS mode. `listen` and `tls` are `None` if
+/// invalid.
+fn read_origin(
+    reader: &mut Reader<'_>,
+    listen: Option<SocketAddr>,
+    tls: Option<&HttpTls>,
+) -> Option<Origin> {
+    let is_plain = tls == Some(&HttpTls::None);
+    let local = format!("http://localhost:{}", listen.map_or(80, |listen| listen.port().max(1)));
+    let default = if is_plain { Some(local.as_str()) } else { None };
+    let text = reader.text(TABLE, "origin", default)?;
+    if let Some(origin) = Origin::parse(&text)
+        && (tls.is_none() || origin.is_https() != is_plain)
+    {
+        return Some(origin);
+    }
+
+    let like = default.unwrap_or("https://pay.example.com");
+    let message =
+        format!("with this http.tls, http.origin must be like \"{like}\", without a path");
+    reader.complain(TABLE, "origin", message);
+    None
+}
+
 fn read_tls(reader: &mut Reader<'_>, base: &Path) -> Option<HttpTls> {
     let choice = reader.choice(TABLE, "tls", &["files", "proxy", "none"]);
-    let unless_files = (choice.as_deref() != Some("files")).then_some("");
-    let cert = reader.text(TABLE, "cert", unless_files);
-    let key = reader.text(TABLE, "key", unless_files);
-    let client_certificates = reader.flag(TABLE, "client_certificates", unless_files.is_none());
+    let uses_files = choice.as_deref() == Some("files");
+    let default_path = if uses_files { None } else { Some("") };
+    let cert = reader.text(TABLE, "cert", default_path);
+    let key = reader.text(TABLE, "key", default_path);
+    let client_certificates = reader.flag(TABLE, "client_certificates", uses_files);
     let proxies =
         list(reader, "proxies", "an address, or a network such as \"10.0.0.0/24\"", |text| {
             text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
         });
-    let (choice, cert, key, client_certificates) = (choice?, cert?, key?, client_certificates?);
+    let choice = choice?;
+    let cert = cert?;
+    let key = key?;
+    let client_certificates = client_certificates?;
 
     // Refuse options without effect: they would suggest a protection that does not exist.
     for (name, is_given, needs) in [

@@ -133,7 +133,8 @@ impl CounterState<'_> {
         let has_quota = |node: &u16| {
             let known_since_ms = self.booked.full_before.get(node).copied().unwrap_or_default();
             let holder_since_ms = nodes.quota_holders.since(*node, now_ms);
-            holder_since_ms.is_some_and(|it| it.max(known_since_ms) <= since_ms)
+            holder_since_ms
+                .is_some_and(|holder_since_ms| holder_since_ms.max(known_since_ms) <= since_ms)
         };
 
         // Others may have reserved larger shares while a holder was away, so the least one counts.
@@ -143,10 +144,12 @@ impl CounterState<'_> {
 
         // A request that waits for a faulty holder takes no quota, so it must not block others.
         let spent = self.spent(since_ms);
-        let others = self.booked.steps.keys().filter(|node| **node != EVERYBODY);
-        let by_nodes = others.map(|node| self.booked.since(*node, since_ms));
+        let node_numbers = self.booked.steps.keys().filter(|node| **node != EVERYBODY);
+        let reserved_by_nodes = node_numbers
+            .map(|node| self.booked.since(*node, since_ms))
+            .fold(QuotaShare::ZERO, QuotaShare::saturating_add);
         let mut uncounted = refund(EVERYBODY);
-        if by_nodes.fold(QuotaShare::ZERO, QuotaShare::saturating_add) < spent {
+        if reserved_by_nodes < spent {
             uncounted = uncounted.max(self.case.books.unreserved(self.meter, since_ms));
         }
 

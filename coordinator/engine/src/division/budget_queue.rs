@@ -7,9 +7,9 @@
 //! The queue is in memory and serves liveness only. Every evaluation of a transfer replaces its
 //! entry, so a restarted coordinator rebuilds it, and one that shares a database catches up.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
 use quorate_coordinator_store::store::RequestId;
 use quorate_policy::{amount::Amount, limit_counter::LimitCounter};
 
@@ -41,13 +41,9 @@ impl QueueState {
 }
 
 impl BudgetQueue {
-    fn state(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock()
-    }
-
     /// Returns the total on a counter, without the charge of the transfer `except`.
     pub(crate) fn total(&self, counter: &LimitCounter, except: Option<RequestId>) -> Amount {
-        let state = self.state();
+        let state = self.state.lock();
         let total = state.totals.get(counter).copied().unwrap_or(Amount::ZERO);
         let own = except.and_then(|id| state.transfers.get(&id)?.get(counter));
         total.saturating_sub(own.copied().unwrap_or(Amount::ZERO))
@@ -55,7 +51,7 @@ impl BudgetQueue {
 
     /// Replaces a transfer's charges.
     pub(crate) fn set(&self, id: RequestId, charges: Charges) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.remove(id);
         for (counter, charge) in &charges {
             let total = state.totals.entry(counter.clone()).or_insert(Amount::ZERO);
@@ -67,11 +63,11 @@ impl BudgetQueue {
     }
 
     pub(crate) fn remove(&self, id: RequestId) {
-        self.state().remove(id);
+        self.state.lock().remove(id);
     }
 
     pub(crate) fn transfers(&self) -> Vec<RequestId> {
-        self.state().transfers.keys().copied().collect()
+        self.state.lock().transfers.keys().copied().collect()
     }
 }
 

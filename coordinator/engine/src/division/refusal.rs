@@ -14,85 +14,91 @@ use quorate_policy::{
 
 use super::account::CounterState;
 
+/// Returns whether a demand fits its limit, with a message and a remedy if it does not.
 pub(super) fn weigh(
     account: &CounterState<'_>,
-    asked: &LimitDemand,
+    demand: &LimitDemand,
     format: &dyn Fn(Amount) -> String,
 ) -> LimitOutcome {
-    let start = account.start_ms();
-    let passes = |since_ms: u64| account.usage(account.nodes, since_ms).left(asked.limit);
+    let LimitDemand { name, meter, asked, limit, .. } = demand;
+    let CounterState { nodes, case, .. } = account;
+    let start_ms = account.start_ms();
+    let available_since = |since_ms: u64| account.usage(nodes, since_ms).left(*limit);
     let fits = |since_ms: u64| {
-        QuotaShare::of(asked.asked, 1) < QuotaShare::ENDLESS && asked.asked <= passes(since_ms)
+        QuotaShare::of(*asked, 1) < QuotaShare::ENDLESS && *asked <= available_since(since_ms)
     };
-    if fits(start) {
+    if fits(start_ms) {
         return LimitOutcome::Fits;
     }
 
-    let now = passes(start);
-    let with_all = account.usage(&account.nodes.all_up(account.case.now_ms), start);
-    let left = with_all.left(asked.limit);
-    let shortfall = (now < left).then(|| Shortfall::of(account));
-    let books = account.case.books;
+    let available = available_since(start_ms);
+    let with_all_nodes = account.usage(&nodes.all_up(case.now_ms), start_ms);
+    let left = with_all_nodes.left(*limit);
+    let shortfall = if available < left { Some(Shortfall::of(account)) } else { None };
+    let wait_for_nodes = match &shortfall {
+        Some(shortfall) if *asked <= left => shortfall.remedy(),
+        _ => None,
+    };
     if let Some(why) = &shortfall
-        && books.omits_spending()
-        && asked.asked <= left
+        && case.books.omits_spending()
+        && *asked <= left
     {
-        let message = format!("{} needs the quota of more nodes: {why}", asked.name);
-        return LimitOutcome::Exceeds {
-            message,
-            remedy: why.back().map(|back| format!("wait until {back}")),
-        };
+        let message = format!("{name} needs the quota of more nodes: {why}");
+        return LimitOutcome::Exceeds { message, remedy: wait_for_nodes };
     }
 
-    let mut message = match asked.meter.counted() {
-        CountedQuantity::Amounts => amounts(asked, left, now, shortfall.as_ref(), format),
-        CountedQuantity::Requests => requests(asked, left, shortfall.as_ref()),
+    let mut message = match meter.counted() {
+        CountedQuantity::Amounts => {
+            describe_amounts(demand, left, available, shortfall.as_ref(), format)
+        }
+        CountedQuantity::Requests => describe_requests(demand, left, shortfall.as_ref()),
     };
-
-    if with_all.is_reduced(asked.limit) {
+    if with_all_nodes.is_reduced(*limit) {
         message
             .push_str("; it is reduced because a node has no quota yet, or was away for a payment");
     }
-    if let Some(missing) = account.nodes.describe_missing()
-        && !account.nodes.assumes_refunds
-        && !books.refundable(&asked.meter, start).is_empty()
+    if let Some(missing) = nodes.describe_missing()
+        && !nodes.assumes_refunds
+        && !case.books.refundable(meter, start_ms).is_empty()
     {
         message = format!("{message}; a refund is outstanding while {missing}");
     }
 
-    let mut ways = Vec::new();
-    if asked.meter.counted() == CountedQuantity::Amounts && !now.is_zero() {
-        ways.push(format!("ask for at most {}, fee included", format(now)));
+    let mut remedies = Vec::new();
+    if meter.counted() == CountedQuantity::Amounts && !available.is_zero() {
+        remedies.push(format!("ask for at most {}, fee included", format(available)));
     }
-    let back = shortfall.and_then(|shortfall| shortfall.back());
-    if let Some(back) = back.filter(|_| asked.asked <= left) {
-        ways.push(format!("wait until {back}"));
-    } else if let Some(ms) = unlocks(start, asked.meter.window(), fits) {
-        let later = format_utc(ms);
-        ways.push(format!("wait until {later} while nothing else is signed"));
+    if let Some(remedy) = wait_for_nodes {
+        remedies.push(remedy);
+    } else if let Some(fits_ms) = unlocks(start_ms, meter.window(), fits) {
+        remedies.push(format!("wait until {} while nothing else is signed", format_utc(fits_ms)));
     }
 
-    LimitOutcome::Exceeds { message, remedy: (!ways.is_empty()).then(|| ways.join(", or ")) }
+    let remedy = if remedies.is_empty() { None } else { Some(remedies.join(", or ")) };
+    LimitOutcome::Exceeds { message, remedy }
 }
 
-fn amounts(
+fn describe_amounts(
     demand: &LimitDemand,
     left: Amount,
-    now: Amount,
-    why: Option<&Shortfall>,
+    available: Amount,
+    shortfall: Option<&Shortfall>,
     format: &dyn Fn(Amount) -> String,
 ) -> String {
-    let name = &demand.name;
-    let [left, now, asked] = [left, now, demand.asked].map(format);
-    let hindered =
-        why.map_or_else(String::new, |why| format!("; {why}, so at most {now} would pass now"));
-    format!("{name} has {left} left{hindered}; this asks {asked}")
+    let mut message = format!("{} has {} left", demand.name, format(left));
+    if let Some(why) = shortfall {
+        message += &format!("; {why}, so at most {} would pass now", format(available));
+    }
+    format!("{message}; this asks {}", format(demand.asked))
 }
 
-fn requests(demand: &LimitDemand, left: Amount, why: Option<&Shortfall>) -> String {
-    let LimitDemand { name, limit, .. } = demand;
-    let hindered = why.map_or_else(String::new, |why| format!("; {why}, so none would pass now"));
-    format!("{name} is {limit} transactions and has {left} left{hindered}")
+fn describe_requests(demand: &LimitDemand, left: Amount, shortfall: Option<&Shortfall>) -> String {
+    let mut message =
+        format!("{} is {} transactions and has {left} left", demand.name, demand.limit);
+    if let Some(why) = shortfall {
+        message += &format!("; {why}, so none would pass now");
+    }
+    message
 }
 
 /// The reason why less than the remaining limit is available now.
@@ -117,10 +123,13 @@ impl Shortfall {
         Self { offline, silent, failed: failed.copied().collect() }
     }
 
-    /// Describes the event that would remove the shortfall, if waiting helps.
-    fn back(&self) -> Option<String> {
-        let plain = self.failed.is_empty();
-        listed(&(&self.offline | &self.silent), "is back", "are back").filter(|_| plain)
+    /// Names the nodes to wait for, if waiting helps.
+    fn remedy(&self) -> Option<String> {
+        if !self.failed.is_empty() {
+            return None;
+        }
+        let event = listed(&(&self.offline | &self.silent), "is back", "are back")?;
+        Some(format!("wait until {event}"))
     }
 }
 
@@ -145,6 +154,7 @@ pub(super) fn describe(
     reasons.into_iter().flatten().reduce(|first, next| format!("{first} and {next}"))
 }
 
+/// Names these nodes, followed by the verb phrase for one or for many.
 fn listed(nodes: &BTreeSet<u16>, one: &str, many: &str) -> Option<String> {
     let numbers: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     let (last, others) = numbers.split_last()?;

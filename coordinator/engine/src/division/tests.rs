@@ -55,7 +55,7 @@ fn set(nodes: &[u16]) -> BTreeSet<u16> {
 fn nodes(up: &[u16]) -> Nodes {
     let mut quota_holders = QuotaHolderHistory::default();
     quota_holders.change(0, set(&[1, 2, 3]));
-    Nodes { quota_holders: Arc::new(quota_holders), up: set(up), highest: 2, ..Nodes::default() }
+    Nodes { quota_holders: Arc::new(quota_holders), up: set(up), threshold: 2, ..Nodes::default() }
 }
 
 fn metered(asked: u64, limit: u64) -> LimitDemand {

@@ -39,6 +39,7 @@ pub(super) fn open(config: &Config, cluster: &ClusterFile) -> Result<Recorder, O
     if !config.audit.enabled {
         return Ok(Recorder::off(Box::new(clock::now_ms)));
     }
+
     let fill = |seed: &mut [u8; 32]| getrandom::fill(seed).map_err(io::Error::other);
     let seed = coordinator_seed(&config.store, fill)?;
     let name = cluster.cluster_id.as_str();

@@ -1,12 +1,12 @@
 //! The timer queue. `Governance` and `Requests` add deadlines; `Requests` acts on them.
 
-use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use quorate_coordinator_store::store::RequestId;
 use tokio::sync::Notify;
 
@@ -41,12 +41,9 @@ pub(super) struct Deadlines {
 impl Deadlines {
     /// Adds a deadline, and wakes the waiting task if it is now the earliest.
     pub(super) fn add(&self, at_ms: u64, wake: Wake) {
-        let first = {
-            let mut table = self.table.lock();
-            table.insert((at_ms, wake));
-            table.first() == Some(&(at_ms, wake))
-        };
-        if first {
+        let mut table = self.table.lock();
+        table.insert((at_ms, wake));
+        if table.first() == Some(&(at_ms, wake)) {
             self.earlier.notify_one();
         }
     }

@@ -5,8 +5,11 @@ use std::sync::Arc;
 use quorate_coordinator_store::{failure::from_store, store::Store};
 use quorate_core::id::KeyId;
 use quorate_policy::{
-    cluster::ClusterFile, governance::Installed, quota_holders::QuotaHolderHistory,
-    records::Moment, statement::Retirement,
+    cluster::ClusterFile,
+    governance::Installed,
+    quota_holders::QuotaHolderHistory,
+    records::{Moment, RecordSet},
+    statement::Retirement,
 };
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
@@ -23,6 +26,7 @@ use super::{
 use crate::{clock, config::Config, error::RunError, keys::Keys, links::Links};
 
 mod chain_support;
+mod differences;
 mod freeze;
 mod passkeys;
 mod policies;
@@ -33,6 +37,11 @@ mod statements;
 mod stops;
 mod vetoes;
 mod voting;
+
+/// Returns the current time, as the governance rules take it.
+fn now() -> Moment {
+    Moment::of_wall(clock::now_ms())
+}
 
 /// Owns the governance records.
 pub(crate) struct Governance {
@@ -45,7 +54,7 @@ pub(crate) struct Governance {
     stopping: CancellationToken,
     policies: policies::RecordCache,
     addition_sizes: proposals::AdditionSizes,
-    replication: replication::SharedReplicationState,
+    replication: parking_lot::Mutex<replication::ReplicationState>,
     /// Held during a round of voting. Take it before `admin`.
     voting: tokio::sync::Mutex<voting::Exchanges>,
     /// The version that each voter held in the last round.
@@ -62,10 +71,12 @@ impl Governance {
     /// cluster file.
     pub(super) async fn load(resources: &Resources, keys: Arc<Keys>) -> Result<Self, RunError> {
         let Resources { cluster, store, .. } = resources;
-        let today = cluster.nodes.iter().map(|node| node.index).collect();
-        let nodes = store.node_sets(today, clock::now_ms()).await?;
-        let history = quota_holders::History::new(nodes);
-        let (documents, decided) = (store.accepted_policies().await?, store.orders().await?);
+        let current_nodes = cluster.nodes.iter().map(|node| node.index).collect();
+        let node_sets = store.node_sets(current_nodes, clock::now_ms()).await?;
+        let history = quota_holders::History::new(node_sets);
+        let documents = store.accepted_policies().await?;
+        let actions = store.orders().await?;
+
         Ok(Self {
             cluster: Arc::clone(&resources.cluster),
             config: Arc::clone(&resources.config),
@@ -74,8 +85,8 @@ impl Governance {
             links: Arc::clone(&resources.links),
             deadlines: Arc::clone(&resources.deadlines),
             stopping: resources.stopping.clone(),
-            policies: policies::RecordCache::load(cluster, documents, &decided, history)?,
-            replication: replication::SharedReplicationState::default(),
+            policies: policies::RecordCache::load(cluster, documents, &actions, history)?,
+            replication: parking_lot::Mutex::default(),
             addition_sizes: proposals::AdditionSizes::default(),
             voting: tokio::sync::Mutex::default(),
             held_by_voters: parking_lot::Mutex::default(),
@@ -86,6 +97,11 @@ impl Governance {
     /// Takes the administration lock, which serialises changes to governance records and keys.
     pub(super) async fn lock_administration(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.admin.lock().await
+    }
+
+    /// Returns a snapshot of the governance records.
+    pub(crate) fn records(&self) -> Arc<RecordSet> {
+        self.policies.snapshot()
     }
 
     /// Returns the policy in force at `now_ms`.
@@ -100,16 +116,23 @@ impl Governance {
     ///
     /// # Errors
     /// `DENIED`, with the end of the wait if it has begun.
-    pub(super) fn check_key_unused(&self, order: &Retirement, now_ms: u64) -> Result<(), Failure> {
+    pub(super) fn check_key_unused(
+        &self,
+        retirement: &Retirement,
+        now_ms: u64,
+    ) -> Result<(), Failure> {
         let in_use = |message: String| {
             Failure::new(FailureCode::Denied, message)
                 .hint("to stop signing now, run `quorate freeze`")
         };
-        let (records, now) = (self.policies.records(), Moment::of_wall(now_ms));
-        records.check_key_unused(order, &now).map_err(|error| in_use(error.to_string()))?;
+        let records = self.records();
+        let now = Moment::of_wall(now_ms);
+        records.check_key_unused(retirement, &now).map_err(|error| in_use(error.to_string()))?;
 
-        let Some(key) = self.keys.get(&KeyId::from_bytes(order.key.key)) else { return Ok(()) };
-        let checked = records.check_key_is_no_vault(order, &PackageKeys(&key.package), &now);
+        let Some(key) = self.keys.get(&KeyId::from_bytes(retirement.key.key)) else {
+            return Ok(());
+        };
+        let checked = records.check_key_is_no_vault(retirement, &PackageKeys(&key.package), &now);
         checked.map_err(|error| in_use(error.to_string()))
     }
 
@@ -118,6 +141,7 @@ impl Governance {
         self.policies.quota_holders()
     }
 
+    /// Loads the records that another coordinator has stored.
     pub(super) async fn on_records_stored(self: &Arc<Self>) -> Result<(), Failure> {
         let _one_at_a_time = self.lock_administration().await;
         self.reload_records().await
@@ -126,14 +150,18 @@ impl Governance {
     /// Reloads the governance records from the store. The caller holds the administration lock.
     async fn reload_records(self: &Arc<Self>) -> Result<(), Failure> {
         let documents = self.store.accepted_policies().await.map_err(from_store)?;
-        let decided = self.store.orders().await.map_err(from_store)?;
+        let actions = self.store.orders().await.map_err(from_store)?;
         let governance = Arc::clone(self);
-        let reload = move || governance.policies.reload(&governance.cluster, documents, &decided);
+        let reload = move || governance.policies.reload(&governance.cluster, documents, &actions);
         policies::off_runtime(reload).await?;
+
         self.schedule_policy();
-        let resumes_ms = self.freeze_state().lifts_ms;
-        let now_ms = clock::now_ms();
-        self.deadlines.add(resumes_ms.max(now_ms), Wake::AllRequests);
+        self.reevaluate_when_unfrozen(clock::now_ms());
         Ok(())
+    }
+
+    /// Has all waiting requests evaluated again: now, or when a pending unfreeze takes effect.
+    fn reevaluate_when_unfrozen(&self, now_ms: u64) {
+        self.deadlines.add(self.freeze_state().lifts_ms.max(now_ms), Wake::AllRequests);
     }
 }

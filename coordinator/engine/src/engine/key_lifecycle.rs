@@ -64,6 +64,7 @@ impl StoredKeyState {
         let keys = peers::read_keys(&**store, |row| ceremonies.record(row)).await?;
         let operations =
             operations::Operations::load(store.key_orders(operations::MAX_LISTED).await?);
+
         Ok(Self { keys: Arc::new(keys), ceremonies, operations, evidence })
     }
 

@@ -1,8 +1,9 @@
 //! Lists, search and retention of stored requests and events.
 
-use parking_lot::Mutex;
-use std::sync::{Arc, atomic::AtomicU64};
+use std::sync::{Arc, atomic::AtomicU64, mpsc};
 
+use parking_lot::Mutex;
+use quorate_coordinator_store::store::{Case, Decision, Judgement, RequestId};
 use quorate_coordinator_store::{
     failure::from_store,
     store::{
@@ -11,14 +12,14 @@ use quorate_coordinator_store::{
         transfers::TransferStore,
     },
 };
-use quorate_proto::v1::Failure;
+use quorate_proto::v1::{self, Failure};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     audit::Audit, governance::Governance, key_lifecycle::KeyLifecycle, requests::Requests,
     resources::Resources,
 };
-use crate::config::Config;
+use crate::{clock, config::Config};
 
 mod blocked_wallets;
 mod budgets;
@@ -32,6 +33,9 @@ mod transfers;
 
 pub use self::spending::Spending;
 pub(crate) use self::transfers::{Poll, RelayerInstance};
+
+/// An id that no request has, so that the store excludes no reservation.
+const NO_REQUEST: RequestId = RequestId::from_bytes([0; 32]);
 
 /// Answers queries over the store, and maintains its search index and archive.
 pub struct Queries {
@@ -78,6 +82,23 @@ impl Queries {
             newest_page_ms: AtomicU64::default(),
             blocked_wallets: Mutex::default(),
         }
+    }
+
+    /// Reads the ledger as the evaluation of a request finds it, and decides nothing. The store may
+    /// call `read` more than once.
+    async fn read_ledger<T: Default + Send + 'static>(
+        &self,
+        id: RequestId,
+        read: impl Fn(&Case<'_>) -> T + Send + Sync + 'static,
+    ) -> Result<T, Failure> {
+        let (sender, receiver) = mpsc::channel();
+        let judge = Arc::new(move |case: &Case<'_>| {
+            // The caller may have gone away.
+            let _gone = sender.send(read(case));
+            Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
+        });
+        self.store.weigh(id, judge, clock::now_ms()).await.map_err(from_store)?;
+        Ok(receiver.try_iter().last().unwrap_or_default())
     }
 
     /// Returns one page of requests, newest first.

@@ -1,12 +1,12 @@
 //! Recently released requests. `Requests` adds them, so that `Audit` need not read each one back
 //! from the store to log its events. A released request no longer changes.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
 };
 
+use parking_lot::Mutex;
 use prost::Message as _;
 use quorate_coordinator_store::store::{Record, RequestId};
 
@@ -28,16 +28,12 @@ struct Table {
 pub(super) struct ReleasedRequests(Mutex<Table>);
 
 impl ReleasedRequests {
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock()
-    }
-
     /// Adds a request whose release is durable, unless it is large.
     pub(super) fn add(&self, record: &Arc<Record>) {
         if record.status.encoded_len() > MAX_STATUS {
             return;
         }
-        let mut table = self.table();
+        let mut table = self.0.lock();
         table.records.insert(record.id, Arc::clone(record));
         table.order.push_back(record.id);
         if table.order.len() > MAX_REQUESTS
@@ -48,11 +44,11 @@ impl ReleasedRequests {
     }
 
     pub(super) fn get(&self, id: RequestId) -> Option<Arc<Record>> {
-        self.table().records.get(&id).cloned()
+        self.0.lock().records.get(&id).cloned()
     }
 
     /// Removes a request whose last event has been logged.
     pub(super) fn remove(&self, id: RequestId) {
-        self.table().records.remove(&id);
+        self.0.lock().records.remove(&id);
     }
 }

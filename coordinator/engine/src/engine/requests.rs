@@ -4,7 +4,6 @@
 //! node's answer or a deadline. The table of live requests is never locked across an await, and at
 //! most one task signs a request.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     sync::{
@@ -14,6 +13,7 @@ use std::{
     time::Instant,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use quorate_coordinator_store::{
     failure::{from_store, unknown},
     ids::TransferId,
@@ -22,7 +22,7 @@ use quorate_coordinator_store::{
     store::{Record, RequestId, Store, StoreError, transfers::TransferStore},
     transfer_machine::{is_being_closed, is_ready, kind_of},
 };
-use quorate_policy::{cluster::ClusterFile, payload::PayloadKind};
+use quorate_policy::{cluster::ClusterFile, intent::SignedIntent, payload::PayloadKind};
 use quorate_proto::v1::{self, Failure};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -83,11 +83,17 @@ struct LiveRequest {
     /// Whether a task is signing it.
     is_signing: bool,
     /// The number of failed signing attempts.
-    tries: u32,
+    failed_attempts: u32,
     /// The arrival time of its submission; `None` after a restart.
     arrived: Option<Instant>,
     /// Time from arrival to the durable debit, in microseconds.
     reserve_us: Option<u64>,
+}
+
+struct LiveCounts {
+    /// The live requests other than transfers.
+    requests: usize,
+    transfers: usize,
 }
 
 /// Owns the requests that have not ended.
@@ -131,6 +137,11 @@ pub struct Requests {
     draining: AtomicBool,
     /// Signalled when a signing task ends.
     attempt_ended: Notify,
+}
+
+fn decode_stored_intent(record: &Record) -> Result<SignedIntent, StoreError> {
+    SignedIntent::decode(&record.status.signed_intent)
+        .map_err(|_| StoreError::Damaged("a stored intent does not decode"))
 }
 
 impl core::fmt::Debug for Requests {
@@ -202,19 +213,20 @@ impl Requests {
     pub(super) fn start(self: &Arc<Self>) {
         self.tasks.spawn(Arc::clone(self).watch_deadlines());
         self.tasks.spawn(Arc::clone(self).follow_transfers());
-        let closing = Arc::clone(self).close_transfers();
-        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(closing));
-        let availability = Arc::clone(self).follow_availability();
-        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(availability));
-        let acknowledgers = Arc::clone(self).follow_acknowledgers();
-        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(acknowledgers));
-        let budgets = Arc::clone(self).follow_budgets();
-        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(budgets));
+        self.spawn_until_shutdown(Arc::clone(self).close_transfers());
+        self.spawn_until_shutdown(Arc::clone(self).follow_availability());
+        self.spawn_until_shutdown(Arc::clone(self).follow_acknowledgers());
+        self.spawn_until_shutdown(Arc::clone(self).follow_budgets());
+
         for id in self.live_ids() {
             self.announce_again(id);
             self.deadlines.add(clock::now_ms(), Wake::Request(id));
         }
         self.deadlines.add(clock::now_ms(), Wake::Quota);
+    }
+
+    fn spawn_until_shutdown(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(task));
     }
 
     /// Resumes the work that was waiting for a node.
@@ -226,17 +238,15 @@ impl Requests {
         self.should_retry_closings.store(true, Ordering::Relaxed);
 
         let mut waiting = Vec::new();
-        for id in self.live_ids() {
-            let Some(record) = self.peek(id) else {
-                continue;
-            };
+        for record in self.live_records() {
+            let id = record.id;
             match record.state {
                 State::Announced => {
                     self.announce_to(link, &record);
                     let needs = record.status.needs.as_ref();
                     if self.waits_for_budget(&record) {
                         self.budget_check_due.notify_one();
-                    } else if needs.is_some_and(|it| it.groups.is_empty())
+                    } else if needs.is_some_and(|needs| needs.groups.is_empty())
                         && !is_ready(&record.status)
                     {
                         // It needs no more approvals, so it may be waiting for this node's quota.
@@ -262,14 +272,13 @@ impl Requests {
 
     /// Returns whether the number of live requests has reached its limit.
     pub(super) fn is_full(&self) -> bool {
-        self.live_counts().0 >= self.config.limits.live_requests
+        self.live_counts().requests >= self.config.limits.live_requests
     }
 
-    /// Returns the number of live requests other than transfers, and the number of transfers.
-    fn live_counts(&self) -> (usize, usize) {
+    fn live_counts(&self) -> LiveCounts {
         let table = self.live();
         let transfers = self.live_transfers.load(Ordering::Relaxed);
-        (table.len().saturating_sub(transfers), transfers)
+        LiveCounts { requests: table.len().saturating_sub(transfers), transfers }
     }
 
     /// Returns the bound on live requests for storing a new request.
@@ -278,7 +287,8 @@ impl Requests {
     /// with transfers it is asked to count only once the live table is full. Concurrent submissions
     /// can then exceed the limit.
     fn live_bound(&self, kind: Option<PayloadKind>) -> usize {
-        let (limits, (requests, transfers)) = (&self.config.limits, self.live_counts());
+        let limits = &self.config.limits;
+        let LiveCounts { requests, transfers } = self.live_counts();
         match kind {
             Some(PayloadKind::Transfer) if transfers >= limits.open_transfers => {
                 limits.open_transfers
@@ -315,6 +325,15 @@ impl Requests {
         self.live().keys().copied().collect()
     }
 
+    fn live_records(&self) -> Vec<Arc<Record>> {
+        self.live().values().map(|live| Arc::clone(&live.record)).collect()
+    }
+
+    /// Returns whether an earlier attempt to sign a request has failed.
+    fn is_retry(&self, id: RequestId) -> bool {
+        self.live().get(&id).is_some_and(|live| live.failed_attempts > 0)
+    }
+
     /// Returns the current record of a live request.
     fn peek(&self, id: RequestId) -> Option<Arc<Record>> {
         self.live().get(&id).map(|live| Arc::clone(&live.record))
@@ -325,32 +344,33 @@ impl Requests {
         let kind = self.notify_feed(&record);
         let record = Arc::new(record);
         if record.state.is_final() {
-            self.metrics.end(&record, arrived);
-        } else {
-            let is_transfer = kind == Some(PayloadKind::Transfer);
-            let mut announcement = AnnouncementState::Due;
-            if is_transfer && arrived.is_none() {
-                announcement = AnnouncementState::Delegated;
-                let at_ms = clock::now_ms().saturating_add(FIRST_REPEAT_MS);
-                self.deadlines.add(at_ms, Wake::Announcement(record.id));
-            }
-
-            let live = LiveRequest {
-                is_transfer,
-                announcement,
-                record: Arc::clone(&record),
-                status: watch::Sender::new(record.status.clone()),
-                approvals: BTreeMap::new(),
-                is_signing: false,
-                tries: 0,
-                arrived,
-                reserve_us: arrived.map(clock::micros_since),
-            };
-            self.live().entry(record.id).or_insert_with(|| {
-                self.live_transfers.fetch_add(is_transfer.into(), Ordering::Relaxed);
-                live
-            });
+            self.metrics.count_ended(&record, arrived);
+            return record;
         }
+
+        let is_transfer = kind == Some(PayloadKind::Transfer);
+        let mut announcement = AnnouncementState::Due;
+        if is_transfer && arrived.is_none() {
+            announcement = AnnouncementState::Delegated;
+            let at_ms = clock::now_ms().saturating_add(FIRST_REPEAT_MS);
+            self.deadlines.add(at_ms, Wake::Announcement(record.id));
+        }
+
+        let live = LiveRequest {
+            is_transfer,
+            announcement,
+            record: Arc::clone(&record),
+            status: watch::Sender::new(record.status.clone()),
+            approvals: BTreeMap::new(),
+            is_signing: false,
+            failed_attempts: 0,
+            arrived,
+            reserve_us: arrived.map(clock::micros_since),
+        };
+        self.live().entry(record.id).or_insert_with(|| {
+            self.live_transfers.fetch_add(is_transfer.into(), Ordering::Relaxed);
+            live
+        });
         record
     }
 
@@ -378,7 +398,7 @@ impl Requests {
             && let Some(ended) = table.remove(&record.id)
         {
             self.live_transfers.fetch_sub(ended.is_transfer.into(), Ordering::Relaxed);
-            self.metrics.end(&record, ended.arrived);
+            self.metrics.count_ended(&record, ended.arrived);
         }
         record
     }
@@ -386,7 +406,11 @@ impl Requests {
     /// Wakes the feed of transfers if a changed request is a transfer, attempt or retry, and
     /// returns which.
     fn notify_feed(&self, record: &Record) -> Option<PayloadKind> {
-        kind_of(record).inspect(|_| self.feed.notify())
+        let kind = kind_of(record);
+        if kind.is_some() {
+            self.feed.notify();
+        }
+        kind
     }
 
     /// Updates a request, or adds it if another coordinator accepted it.
@@ -419,6 +443,7 @@ impl Requests {
         if let Some(live) = self.live().get(&id) {
             return Ok(live.status.subscribe());
         }
+
         let record = self.store.request(id).await.map_err(from_store)?;
         let record = self.update_or_admit(record);
         self.schedule(&record);
@@ -456,13 +481,12 @@ impl Requests {
 
     /// Returns the requests that wait for approvals or a delay.
     pub(crate) fn waiting(&self) -> Vec<Arc<Record>> {
-        let table = self.live();
-        let records = table.values().map(|live| &live.record);
-        let waits = |record: &&Arc<Record>| {
+        let mut records = self.live_records();
+        records.retain(|record| {
             record.state == State::Announced
                 && !is_ready(&record.status)
                 && !is_being_closed(record)
-        };
-        records.filter(waits).cloned().collect()
+        });
+        records
     }
 }

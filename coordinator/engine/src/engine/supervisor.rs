@@ -116,15 +116,11 @@ impl Supervisor {
 
     /// Refuses new requests and waits until no signature is in progress.
     pub fn drain(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            self.requests.drain().await;
-        })
+        Box::pin(self.requests.drain())
     }
 
     /// Completes the audit log. Call it after all tasks have ended.
     pub fn close(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            self.audit.close().await;
-        })
+        Box::pin(self.audit.close())
     }
 }

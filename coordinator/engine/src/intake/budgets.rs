@@ -46,7 +46,7 @@ impl QueueAccess {
         // An attempt takes the place of its transfers, so the queue does not count against it.
         let is_attempt = self.kind == Some(PayloadKind::Attempt);
         let is_reserved = case.books.omits_spending();
-        let queue = (!is_attempt && !is_reserved).then_some((&*self.queue, self.id));
+        let queue = if is_attempt || is_reserved { None } else { Some((&*self.queue, self.id)) };
         let (mut judgement, charges) = evaluate(queue);
 
         match (self.kind, &judgement.decision) {

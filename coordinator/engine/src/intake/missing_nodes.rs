@@ -17,7 +17,7 @@ pub(super) fn judge(
     kind: Option<PayloadKind>,
     stage: Stage,
     nodes: &Nodes,
-    evaluate: impl Fn(&Nodes) -> Judgement,
+    mut evaluate: impl FnMut(&Nodes) -> Judgement,
 ) -> Judgement {
     let judgement = evaluate(nodes);
     // It goes on with the approvals or with the missing nodes, whichever come first.
@@ -55,6 +55,7 @@ pub(super) fn judge(
     for limit in &mut limits {
         remedy.clone_into(&mut limit.remedy);
     }
+
     let Judgement { decision, token } = evaluate(&restored);
     let decision = match (kind, decision) {
         (Some(PayloadKind::Transfer), Decision::Wait(reasons, needs))

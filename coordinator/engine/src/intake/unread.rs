@@ -4,7 +4,6 @@
 //! encoding until its last byte is sent, against the caller's certificate, over all of its
 //! connections.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     pin::Pin,
@@ -14,6 +13,7 @@ use std::{
 
 use futures_util::future::{self, BoxFuture, FutureExt as _};
 use http_body::Frame;
+use parking_lot::Mutex;
 use prost::bytes::Bytes;
 use quorate_proto::{
     limits::ANSWER,
@@ -40,8 +40,8 @@ struct Table {
 /// The unread-byte counters and their limits.
 #[derive(Debug)]
 pub struct Unread {
-    most: usize,
-    most_total: usize,
+    max_per_caller: usize,
+    max_total: usize,
     table: Mutex<Table>,
 }
 
@@ -49,14 +49,10 @@ impl Unread {
     #[must_use]
     pub fn new(limits: &config::Limits) -> Arc<Self> {
         Arc::new(Self {
-            most: limits.unread,
-            most_total: limits.unread_total,
+            max_per_caller: limits.unread,
+            max_total: limits.unread_total,
             table: Mutex::default(),
         })
-    }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock()
     }
 
     /// Returns the caller's unread bytes after adding `bytes`.
@@ -68,7 +64,8 @@ impl Unread {
         let own = table.callers.get(caller).copied().unwrap_or_default();
         let after = own.saturating_add(bytes);
         let total = table.total.saturating_add(bytes);
-        if own == 0 || after <= ANSWER || (after <= self.most && total <= self.most_total) {
+        if own == 0 || after <= ANSWER || (after <= self.max_per_caller && total <= self.max_total)
+        {
             return Ok(after);
         }
         let message = format!("this caller has {own} bytes of unread responses");
@@ -78,7 +75,7 @@ impl Unread {
 
     /// Counts bytes until they are dropped.
     pub fn hold(self: &Arc<Self>, caller: Account, bytes: Bytes) -> Result<Bytes, Failure> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let after = self.check(&table, &caller, bytes.len())?;
         table.total = table.total.saturating_add(bytes.len());
         table.callers.insert(caller, after);
@@ -87,7 +84,7 @@ impl Unread {
     }
 
     fn release(&self, caller: &Account, bytes: usize) {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         table.total = table.total.saturating_sub(bytes);
         if let Some(own) = table.callers.get_mut(caller) {
             *own = own.saturating_sub(bytes);
@@ -146,19 +143,20 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let peer = request.extensions().get::<Peer>();
-        // A node's link has its own queue limit.
-        let peer = peer.filter(|peer| peer.role.kind() != RoleKind::Node);
-        let Some(caller) = peer.map(|peer| Account::Certificate(peer.pin)) else {
-            return self.services.call(request).boxed();
+        let caller = match request.extensions().get::<Peer>() {
+            // A node's link has its own queue limit.
+            Some(peer) if peer.role.kind() != RoleKind::Node => Account::Certificate(peer.pin),
+            _ => return self.services.call(request).boxed(),
         };
         // Skip the work for a caller that is already at its limit.
-        if let Err(failure) = self.unread.check(&self.unread.table(), &caller, 1) {
+        if let Err(failure) = self.unread.check(&self.unread.table.lock(), &caller, 1) {
             return future::ready(Ok(Status::from(failure).into_http())).boxed();
         }
-        let (answer, unread) = (self.services.call(request), Arc::clone(&self.unread));
+
+        let response = self.services.call(request);
+        let unread = Arc::clone(&self.unread);
         let counted = move |body| Body::new(Answer { body, caller, unread, refused: false });
-        answer.map(|answer| answer.map(|answer| answer.map(counted))).boxed()
+        Box::pin(async move { Ok(response.await?.map(counted)) })
     }
 }
 
@@ -193,8 +191,8 @@ impl http_body::Body for Answer {
                     self.refused = true;
                     self.body = Body::empty();
                     let mut trailers = HeaderMap::new();
-                    let told = Status::from(failure).add_header(&mut trailers);
-                    told.map(|()| Frame::trailers(trailers))
+                    let added = Status::from(failure).add_header(&mut trailers);
+                    added.map(|()| Frame::trailers(trailers))
                 }
             },
         };
@@ -239,7 +237,7 @@ mod tests {
         drop(rest);
         assert!(unread.hold(caller, answer()).is_ok());
         drop(held);
-        let table = unread.table();
+        let table = unread.table.lock();
         assert_eq!((table.total, table.callers.len()), (0, 0));
     }
 

@@ -4,13 +4,13 @@
 //! batches; then it joins the next one. Batches therefore grow with the load, and a lone payment
 //! waits for nothing.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use quorate_policy::document::PolicyHash;
 use quorate_proto::{
     batch::{BatchSize, MAX_CALLS, omit_request, timeout_factor},
@@ -87,7 +87,7 @@ pub(crate) struct BatchHold<'l>(&'l Batches);
 
 impl Drop for BatchHold<'_> {
     fn drop(&mut self) {
-        let mut queue = self.0.queue();
+        let mut queue = self.0.queue.lock();
         queue.holds = queue.holds.saturating_sub(1);
         if !queue.calls.is_empty() {
             self.0.changed.notify_one();
@@ -96,18 +96,14 @@ impl Drop for BatchHold<'_> {
 }
 
 impl Batches {
-    fn queue(&self) -> MutexGuard<'_, BatchQueue> {
-        self.queue.lock()
-    }
-
     /// Queues a call and waits for its answer. The call times out in the queue too, so that a node
     /// cannot hold up all requests by answering each batch just in time.
     pub(super) async fn call(&self, call: SigningCall, timeout: Duration) -> Answer {
-        let (queued, sent) = oneshot::channel();
+        let (queued, left_queue) = oneshot::channel();
         let answer = self.push(call, timeout, queued);
         let full_batch = timeout.saturating_mul(timeout_factor(MAX_CALLS));
         let _sent =
-            tokio::time::timeout(full_batch, sent).await.map_err(|_| CallError::TimedOut)?;
+            tokio::time::timeout(full_batch, left_queue).await.map_err(|_| CallError::TimedOut)?;
         answer.await.unwrap_or(Err(CallError::Gone))
     }
 
@@ -118,7 +114,7 @@ impl Batches {
         queued: oneshot::Sender<()>,
     ) -> oneshot::Receiver<Answer> {
         let (answer, receiver) = oneshot::channel();
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.calls.push_back(QueuedCall { call, timeout, answer, _queued: queued });
         if queue.calls.len() == 1 {
             self.changed.notify_one();
@@ -127,30 +123,31 @@ impl Batches {
     }
 
     pub(super) fn hold(&self) -> BatchHold<'_> {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.holds = queue.holds.saturating_add(1);
         BatchHold(self)
     }
 
     /// Returns whether a batch has been unanswered for longer than `timeout` allows.
     pub(super) fn is_overdue(&self, timeout: Duration) -> bool {
-        self.queue().sent.values().any(|sent| sent.due(timeout) <= Instant::now())
+        self.queue.lock().sent.values().any(|sent| sent.due(timeout) <= Instant::now())
     }
 
     pub(super) fn unanswered_calls(&self) -> usize {
-        self.queue().sent.values().map(|sent| sent.calls).sum()
+        self.queue.lock().sent.values().map(|sent| sent.calls).sum()
     }
 
     /// Takes the next batch, unless `window` batches are unanswered.
     fn next(&self, window: usize) -> Option<(u64, SentBatch, Vec<QueuedCall>)> {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         if queue.holds > 0 || queue.sent.len() >= window {
             return None;
         }
 
-        let (mut calls, mut size) = (Vec::<QueuedCall>::new(), BatchSize::default());
+        let mut calls = Vec::<QueuedCall>::new();
+        let mut size = BatchSize::default();
         // The position of the last call that presents its request.
-        let mut first = 0;
+        let mut presenting = 0;
         while !size.is_full()
             && let Some(mut queued) = queue.calls.pop_front()
         {
@@ -158,8 +155,9 @@ impl Batches {
                 continue;
             }
             let body = &mut queued.call.body;
-            if !calls.get(first).is_some_and(|first| omit_request(&first.call.body, body)) {
-                first = calls.len();
+            if !calls.get(presenting).is_some_and(|earlier| omit_request(&earlier.call.body, body))
+            {
+                presenting = calls.len();
             }
             size.add(body);
             calls.push(queued);
@@ -168,8 +166,8 @@ impl Batches {
             return None;
         }
 
-        let (number, sent) =
-            (queue.next_number, SentBatch { at: Instant::now(), calls: calls.len() });
+        let number = queue.next_number;
+        let sent = SentBatch { at: Instant::now(), calls: calls.len() };
         queue.next_number = number.wrapping_add(1);
         queue.sent.insert(number, sent);
         Some((number, sent, calls))
@@ -177,7 +175,7 @@ impl Batches {
 
     /// Ends a batch. If it timed out, so do the queued calls: the node has stopped answering.
     fn end(&self, number: u64, has_timed_out: bool) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.sent.remove(&number);
         if has_timed_out {
             for call in queue.calls.drain(..) {
@@ -218,13 +216,21 @@ async fn exchange(link: &Link, calls: Vec<QueuedCall>, sent: SentBatch) -> bool 
     let deadline = sent.due(calls.iter().map(|call| call.timeout).max().unwrap_or_default());
     let (calls, callers): (Vec<_>, Vec<_>) =
         calls.into_iter().map(|queued| (queued.call, queued.answer)).unzip();
-    let mut pending = link.send_batch(calls).map(Vec::into_iter);
+    let mut pending = match link.send_batch(calls) {
+        Ok(pending) => pending.into_iter(),
+        Err(error) => {
+            for caller in callers {
+                let _gone = caller.send(Err(error.clone()));
+            }
+            return false;
+        }
+    };
+
     let mut has_timed_out = false;
     for caller in callers {
-        let answer = match pending.as_mut().map(Iterator::next) {
-            Ok(Some(call)) => call.answer(deadline).await,
-            Ok(None) => Err(CallError::Gone),
-            Err(error) => Err(error.clone()),
+        let answer = match pending.next() {
+            Some(call) => call.answer(deadline).await,
+            None => Err(CallError::Gone),
         };
         if !has_timed_out && matches!(answer, Err(CallError::TimedOut)) {
             has_timed_out = true;

@@ -16,6 +16,7 @@ use quorate_proto::{
 use tonic::{Status, Streaming};
 
 use super::{Links, link::Outgoing};
+use crate::error::malformed;
 
 /// The result of a successful handshake.
 pub(super) struct Authenticated {
@@ -47,13 +48,7 @@ async fn next(stream: &mut Streaming<NodeFrame>) -> Result<NodeFrame, Status> {
         );
         return Err(refuse(FailureCode::Version, &message, "send the handshake in version 1"));
     }
-    frame.check().map_err(|error| {
-        refuse(
-            FailureCode::Malformed,
-            &error.to_string(),
-            "correct the input; resending it unchanged will fail",
-        )
-    })?;
+    frame.check().map_err(|error| malformed(error.to_string()))?;
     Ok(frame)
 }
 
@@ -79,23 +74,28 @@ pub(crate) fn version_refusal(index: u16, apart: TooFarApart) -> Failure {
     Failure::new(FailureCode::Version, message).hint(hint)
 }
 
-/// Runs the handshake. The caller applies the timeout.
+fn unknown_party(message: &str) -> Status {
+    refuse(FailureCode::NotAuthorised, message, "compare cluster.toml on both sides")
+}
+
+fn unexpected(message: &str) -> Status {
+    refuse(FailureCode::Malformed, message, "send a hello, then answer the challenge")
+}
+
+/// Runs the handshake with a peer whose certificate is for this index. The caller applies the
+/// timeout.
 pub(super) async fn authenticate(
     links: &Links,
     certificate: u16,
     stream: &mut Streaming<NodeFrame>,
     out: &Outgoing,
 ) -> Result<Authenticated, Status> {
-    let expected =
-        |what| refuse(FailureCode::Malformed, what, "send a hello, then answer the challenge");
     let first = next(stream).await?;
     let families = first.families();
     let Some(node_frame::Body::Hello(hello)) = first.body else {
-        return Err(expected("the first frame is not a hello"));
+        return Err(unexpected("the first frame is not a hello"));
     };
 
-    let unknown_party =
-        |message| refuse(FailureCode::NotAuthorised, message, "compare cluster.toml on both sides");
     if hello.cluster_id != links.cluster_id {
         return Err(unknown_party("the hello names another cluster"));
     }
@@ -130,10 +130,10 @@ pub(super) async fn authenticate(
     });
     out.send(Ok(CoordinatorFrame::new(GREETING, 0, Call::Body(challenge))))
         .await
-        .map_err(|_| expected("the link closed during the handshake"))?;
+        .map_err(|_| unexpected("the link closed during the handshake"))?;
 
     let Some(node_frame::Body::HelloProof(proof)) = next(stream).await?.body else {
-        return Err(expected("the second frame is not a proof"));
+        return Err(unexpected("the second frame is not a proof"));
     };
     let signature = array("hello_proof.signature", &proof.signature)?;
     let digest = hello_digest(&links.cluster_id, node.as_bytes(), &boot_id, &nonce);

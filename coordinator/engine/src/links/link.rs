@@ -1,6 +1,5 @@
 //! One link: its outgoing queue, its pending calls, and the node's measured latency and status.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     fmt,
@@ -12,6 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, NodeId};
@@ -63,6 +63,13 @@ pub(crate) enum CallError {
     OtherVersion(u8),
 }
 
+impl CallError {
+    /// Returns whether the node refused the call with this code.
+    pub(crate) fn is_refusal(&self, code: v1::FailureCode) -> bool {
+        matches!(self, Self::Refused(failure, _) if failure.code() == code)
+    }
+}
+
 pub(super) type Outgoing = mpsc::Sender<Result<CoordinatorFrame, Status>>;
 
 /// An authenticated link to a node.
@@ -76,7 +83,7 @@ pub struct Link {
     version: u32,
     connection: SocketAddr,
     out: Outgoing,
-    calls: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
+    pending: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
     next_call: AtomicU64,
     batches: Batches,
     /// Held while a batch is queued, so that the calls of two never mix.
@@ -145,7 +152,7 @@ impl PendingCall<'_> {
 
 impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
-        self.link.table().remove(&self.call_id);
+        self.link.pending.lock().remove(&self.call_id);
         self.link.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -162,7 +169,7 @@ impl Link {
             version: authenticated.version,
             connection,
             out,
-            calls: Mutex::new(BTreeMap::new()),
+            pending: Mutex::default(),
             next_call: AtomicU64::new(1),
             batches: Batches::default(),
             sending_batch: Mutex::default(),
@@ -263,16 +270,16 @@ impl Link {
         Ok(capacity)
     }
 
-    /// Applies `look` to a key's state in the latest status.
+    /// Reads part of a key's state in the latest status.
     pub(crate) fn of_key<T>(
         &self,
         id: &KeyId,
-        look: impl FnOnce(&v1::KeyState) -> Option<T>,
+        read: impl FnOnce(&v1::KeyState) -> Option<T>,
     ) -> Option<T> {
         let status = self.status()?;
         let id: &[u8] = id.as_bytes();
-        let at = status.keys.partition_point(|key| key.key_id.as_ref() < id);
-        look(status.keys.get(at).filter(|key| key.key_id == id)?)
+        let position = status.keys.partition_point(|key| key.key_id.as_ref() < id);
+        read(status.keys.get(position).filter(|key| key.key_id == id)?)
     }
 
     /// Records that the node has acknowledged a sharing of a key.
@@ -285,8 +292,9 @@ impl Link {
     /// Returns whether the node has acknowledged a sharing that its latest status does not show
     /// yet. A status can be one heartbeat old.
     pub(crate) fn is_ahead_of_status(&self, key: &KeyId, sharing: (u32, u32)) -> bool {
-        let reported =
-            self.of_key(key, |state| state.sharing.as_ref().map(|it| (it.epoch, it.attempt)));
+        let reported = self.of_key(key, |state| {
+            state.sharing.as_ref().map(|sharing| (sharing.epoch, sharing.attempt))
+        });
         let acknowledged = self.acknowledged.lock();
         acknowledged.get(key) == Some(&sharing) && reported < Some(sharing)
     }
@@ -306,17 +314,13 @@ impl Link {
 
     /// Returns whether the node is known not to answer within `answer_timeout`.
     pub(crate) fn is_silent(&self, answer_timeout: Duration) -> bool {
-        self.is_closed() || self.silence().is_silent(answer_timeout, Instant::now())
+        self.is_closed() || self.silence.lock().is_silent(answer_timeout, Instant::now())
     }
 
     /// Records that a signing call was sent and not answered in time.
     pub(super) fn mark_silent(&self) {
         log::warn!(node = self.index, "the node does not answer; it is not asked to sign for now");
-        self.silence().on_timeout(Instant::now());
-    }
-
-    fn silence(&self) -> MutexGuard<'_, Silence> {
-        self.silence.lock()
+        self.silence.lock().on_timeout(Instant::now());
     }
 
     /// Ends the link.
@@ -330,10 +334,6 @@ impl Link {
 
     pub(super) const fn closed(&self) -> &CancellationToken {
         &self.closed
-    }
-
-    fn table(&self) -> MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Answer>>> {
-        self.calls.lock()
     }
 
     /// Sends a frame that expects no answer.
@@ -443,7 +443,8 @@ impl Link {
     fn start(&self, call: Call) -> Result<PendingCall<'_>, CallError> {
         let frame = self.frame_for(call);
         let pending = self.expect_answer(frame.call_id);
-        self.send(frame).map(|()| pending)
+        self.send(frame)?;
+        Ok(pending)
     }
 
     /// Builds a frame with a new call id.
@@ -454,7 +455,7 @@ impl Link {
     /// Registers a call before it is sent.
     fn expect_answer(&self, call_id: u64) -> PendingCall<'_> {
         let (sender, receiver) = oneshot::channel();
-        self.table().insert(call_id, sender);
+        self.pending.lock().insert(call_id, sender);
         self.in_flight.fetch_add(1, Ordering::Relaxed);
         PendingCall { link: self, call_id, receiver }
     }
@@ -526,24 +527,29 @@ impl Link {
     ) -> Result<Vec<PendingCall<'_>>, CallError> {
         let _alone = self.sending_batch.lock();
         let count = calls.len();
-        let send = |(number, SigningCall { body, policy })| {
+        let mut pending = Vec::with_capacity(count);
+        for (number, SigningCall { body, policy }) in (1..).zip(calls) {
             let mut frame = self.frame_for(Call::Body(body));
             if let Some(policy) = policy {
                 frame.policy_hash = Bytes::copy_from_slice(policy.as_bytes());
             }
             frame.continues_batch = number < count;
-            let call = self.expect_answer(frame.call_id);
-            self.enqueue(frame).map(|()| call)
-        };
-        (1..).zip(calls).map(send).collect::<Result<_, _>>().inspect_err(|_| self.close())
+
+            pending.push(self.expect_answer(frame.call_id));
+            if let Err(error) = self.enqueue(frame) {
+                self.close();
+                return Err(error);
+            }
+        }
+        Ok(pending)
     }
 
     /// Delivers an answer to its pending call. A late one is dropped.
     pub(super) fn answer(&self, call_id: u64, answer: Answer) {
-        let waiting = self.table().remove(&call_id);
+        let waiting = self.pending.lock().remove(&call_id);
         if waiting.is_none_or(|sender| sender.send(answer).is_err()) {
             log::debug!(node = self.index, call = call_id, "a late answer was dropped");
-            self.silence().on_late_answer();
+            self.silence.lock().on_late_answer();
         }
     }
 
@@ -575,11 +581,22 @@ impl Link {
         }))
     }
 
+    fn record_round_trip(&self, took_us: u64) {
+        let old_us = self.rtt_us.load(Ordering::Relaxed);
+        let smooth_us = if old_us == 0 {
+            took_us
+        } else {
+            old_us.saturating_mul(7).saturating_add(took_us) / 8
+        };
+        self.rtt_us.store(smooth_us, Ordering::Relaxed);
+        self.least_rtt_us.fetch_min(took_us, Ordering::Relaxed);
+    }
+
     /// Updates the status and measures the round-trip time.
     pub(crate) async fn heartbeat(&self, deadline: Duration) -> Result<(), CallError> {
         let mut start = Instant::now();
         let mut start_ms = clock::now_ms();
-        self.silence().on_heartbeat_sent(start);
+        self.silence.lock().on_heartbeat_sent(start);
 
         let status = if let Some(status) = self.unchanged_status(deadline).await? {
             status
@@ -593,17 +610,10 @@ impl Link {
             };
             status
         };
-        self.silence().on_heartbeat_answered(Instant::now());
+        self.silence.lock().on_heartbeat_answered(Instant::now());
 
         let took_us = clock::micros_since(start).max(1);
-        let old_us = self.rtt_us.load(Ordering::Relaxed);
-        let smooth_us = if old_us == 0 {
-            took_us
-        } else {
-            old_us.saturating_mul(7).saturating_add(took_us) / 8
-        };
-        self.rtt_us.store(smooth_us, Ordering::Relaxed);
-        self.least_rtt_us.fetch_min(took_us, Ordering::Relaxed);
+        self.record_round_trip(took_us);
         // A node that does not trust its clock reports 0.
         if status.clock_ms > 0 {
             let middle_ms = start_ms.saturating_add(took_us / 2_000);

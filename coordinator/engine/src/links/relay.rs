@@ -3,6 +3,7 @@
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
+use quorate_core::id::NodeId;
 use quorate_proto::v1::{Tunnel, coordinator_frame};
 
 use super::{Links, link::Link};
@@ -16,10 +17,10 @@ pub(super) fn forward(links: &Links, sender: &Link, piece: Tunnel) {
         log::warn!(node = sender.index(), "dropped a tunnel frame with a false sender");
         return;
     }
+
     let receiver = <[u8; 32]>::try_from(piece.to.as_ref())
         .ok()
-        .and_then(|to| links.by_node(&quorate_core::id::NodeId::from_bytes(to)))
-        .filter(|receiver| receiver.index() != sender.index());
+        .and_then(|to| links.by_node(&NodeId::from_bytes(to)));
     let reset = Tunnel {
         from: piece.to.clone(),
         to: piece.from.clone(),
@@ -29,9 +30,11 @@ pub(super) fn forward(links: &Links, sender: &Link, piece: Tunnel) {
         reset: true,
     };
     let was_reset = piece.reset;
-    let passed = receiver
-        .is_some_and(|receiver| receiver.tell(coordinator_frame::Body::Tunnel(piece)).is_ok());
-    if !passed && !was_reset {
+    let is_delivered = receiver.is_some_and(|receiver| {
+        receiver.index() != sender.index()
+            && receiver.tell(coordinator_frame::Body::Tunnel(piece)).is_ok()
+    });
+    if !is_delivered && !was_reset {
         // A sender whose own queue is full loses the reset too, and times out.
         let _full = sender.tell(coordinator_frame::Body::Tunnel(reset));
     }

@@ -1,10 +1,11 @@
 //! Tracks the nodes that have only just disconnected, and may be restarting.
 
-use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
+
+use parking_lot::Mutex;
 
 /// A node gets one grace period in a time of this many, so one that flaps holds little up.
 const PERIODS_BETWEEN: u32 = 4;

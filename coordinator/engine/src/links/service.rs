@@ -43,8 +43,7 @@ impl NodeLink for LinkService {
         &self,
         request: Request<Streaming<NodeFrame>>,
     ) -> Result<Response<Self::LinkStream>, Status> {
-        let peer = request.extensions().get::<Peer>();
-        let peer = peer.map(|peer| (peer.role, peer.addr));
+        let peer = request.extensions().get::<Peer>().map(|peer| (peer.role, peer.addr));
         let Some((Role::Node(certificate), connection)) = peer else {
             let failure = Failure::new(FailureCode::NotAuthorised, "only nodes may open a link");
             return Err(failure.hint("use a node's certificate").into());
@@ -54,6 +53,7 @@ impl NodeLink for LinkService {
                 Failure::new(FailureCode::Unavailable, "too many handshakes are in progress");
             Status::from(failure.hint("dial again in a second"))
         })?;
+
         let (out, outgoing) =
             mpsc::channel(self.links.config.queue.saturating_add(batches::MAX_UNANSWERED_CALLS));
         let links = Arc::clone(&self.links);
@@ -99,13 +99,13 @@ async fn run(
         "node connected"
     );
 
-    let beats = tokio::spawn(link::keep_alive(Arc::clone(&links), Arc::clone(&link)));
+    let heartbeats = tokio::spawn(link::keep_alive(Arc::clone(&links), Arc::clone(&link)));
     let sender = tokio::spawn(batches::send_batches(Arc::clone(&link)));
     links.report(LinkEvent::Connected(Arc::clone(&link))).await;
     listen(&links, &link, &mut stream).await;
 
     link.close();
-    beats.abort();
+    heartbeats.abort();
     sender.abort();
     links.restarts.on_disconnected(link.index());
     links.remove(&link);
@@ -121,7 +121,7 @@ async fn listen(links: &Links, link: &Arc<Link>, stream: &mut Streaming<NodeFram
         };
         match frame {
             Ok(Some(frame)) => {
-                if let Err(reason) = take(links, link, frame).await {
+                if let Err(reason) = route_frame(links, link, frame).await {
                     log::warn!(node = link.index(), reason, "closing the link");
                     return;
                 }
@@ -135,7 +135,12 @@ async fn listen(links: &Links, link: &Arc<Link>, stream: &mut Streaming<NodeFram
     }
 }
 
-async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &'static str> {
+/// Passes a frame to its pending call, the relay or the engine. An error ends the link.
+async fn route_frame(
+    links: &Links,
+    link: &Arc<Link>,
+    frame: NodeFrame,
+) -> Result<(), &'static str> {
     if frame.version != link.version() {
         return Err("frame has the wrong version");
     }
@@ -159,20 +164,16 @@ async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &
         node_frame::Body::Hello(_) | node_frame::Body::HelloProof(_) => {
             return Err("repeated handshake");
         }
-        body => {
-            // Key generation progress is routed to its ceremony even if it also answers a call.
-            if let node_frame::Body::DkgProgress(progress) = &body {
-                let said = node_frame::Body::DkgProgress(progress.clone());
-                links.report(LinkEvent::Message(Arc::clone(link), Box::new(said))).await;
-            }
+        // Key generation progress is routed to its ceremony even if it also answers a call.
+        node_frame::Body::DkgProgress(_) => {
+            links.report(LinkEvent::Message(Arc::clone(link), Box::new(body.clone()))).await;
             if call_id != 0 {
                 link.answer(call_id, Answer::Body(body));
-            } else if let node_frame::Body::Status(status) = body {
-                link.note_status(status);
-            } else if !matches!(body, node_frame::Body::DkgProgress(_)) {
-                links.report(LinkEvent::Message(Arc::clone(link), Box::new(body))).await;
             }
         }
+        _ if call_id != 0 => link.answer(call_id, Answer::Body(body)),
+        node_frame::Body::Status(status) => link.note_status(status),
+        _ => links.report(LinkEvent::Message(Arc::clone(link), Box::new(body))).await,
     }
     Ok(())
 }

@@ -5,13 +5,13 @@
 //! peer with only a node's certificate is therefore never called, and cannot replace the node's own
 //! stream.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     net::SocketAddr,
     sync::Arc,
 };
 
+use parking_lot::Mutex;
 use quorate_policy::context::SummaryVersion;
 use quorate_proto::{
     metadata::summary_version,
@@ -75,13 +75,9 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
     /// the timeout.
     pub(crate) async fn ask(&self, link: &Link, call: C) -> Option<A> {
         let (answer, answered) = oneshot::channel();
-        let stream = self.streams().get(&link.connection())?.clone();
+        let stream = self.streams.lock().get(&link.connection())?.clone();
         stream.try_send(QueuedCall { call, answer }).ok()?;
         answered.await.ok()
-    }
-
-    fn streams(&self) -> MutexGuard<'_, Table<C, A>> {
-        self.streams.lock()
     }
 
     /// Registers a node's stream. `what` names its content in error messages.
@@ -98,9 +94,9 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
             return Err(failure.hint("use a node's certificate").into());
         };
 
-        let (stream, questions) = mpsc::channel(QUEUE);
-        if let Entry::Vacant(place) = self.streams().entry(connection) {
-            place.insert(stream);
+        let (stream, queue) = mpsc::channel(QUEUE);
+        if let Entry::Vacant(entry) = self.streams.lock().entry(connection) {
+            entry.insert(stream);
         } else {
             let failure = Failure::new(
                 FailureCode::Conflict,
@@ -112,9 +108,9 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
         let (calls, outgoing) = mpsc::channel(1);
         let service = self.clone();
         self.tasks.spawn(async move {
-            let passing = forward(questions, calls, request.into_inner());
-            service.stopping.run_until_cancelled(passing).await;
-            service.streams().remove(&connection);
+            let forwarding = forward(queue, calls, request.into_inner());
+            service.stopping.run_until_cancelled(forwarding).await;
+            service.streams.lock().remove(&connection);
         });
         Ok(Response::new(ReceiverStream::new(outgoing)))
     }
@@ -142,13 +138,13 @@ impl NodeReader for SummaryStreams {
 /// Forwards calls one at a time, until the stream ends or sends an unsolicited message. Nothing is
 /// left unread in the connection, where it would block the link.
 async fn forward<C, A>(
-    mut questions: mpsc::Receiver<QueuedCall<C, A>>,
+    mut queue: mpsc::Receiver<QueuedCall<C, A>>,
     calls: mpsc::Sender<Result<C, Status>>,
     mut answers: Streaming<A>,
 ) -> Option<()> {
     loop {
         let QueuedCall { call, answer } = tokio::select! {
-            question = questions.recv() => question?,
+            queued = queue.recv() => queued?,
             _ = answers.message() => return None,
         };
         if !answer.is_closed() {

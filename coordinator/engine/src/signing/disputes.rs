@@ -5,12 +5,12 @@
 //! whose signatures were invalid [`FAILURES`] times is no longer used: one of its members cheats,
 //! and every failure may leak information to it.
 
-use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
+use parking_lot::Mutex;
 use quorate_coordinator_store::store::FailedSet;
 use quorate_proto::states::{PairSetupState, Stateful as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -29,15 +29,16 @@ const UNVERIFIED: usize = 32;
 const MAX_ACCUSATIONS: u32 = 16;
 
 /// Maximum steps of the search for a signer set.
-const SEARCH: usize = 20_000;
+const MAX_SEARCH_STEPS: usize = 20_000;
 
 #[derive(Debug, Default)]
 struct DisputeState {
-    /// Accuser and accused, with the generation of their setup.
+    /// The accusations that stand, by accuser and accused, with the generation of their setup.
     accused: BTreeMap<(u16, u16), u32>,
     /// The number of new accusations by each node against each peer.
-    told: BTreeMap<(u16, u16), u32>,
+    accusation_counts: BTreeMap<(u16, u16), u32>,
     failures: BTreeMap<SignerSet, Failures>,
+    /// Each set's permits for its second rounds.
     unverified: BTreeMap<SignerSet, Arc<Semaphore>>,
 }
 
@@ -46,6 +47,12 @@ struct DisputeState {
 struct Failures {
     count: u32,
     at_ms: u64,
+}
+
+impl DisputeState {
+    fn stopped(&self) -> impl Iterator<Item = (&SignerSet, &Failures)> {
+        self.failures.iter().filter(|(_, failures)| failures.count >= FAILURES)
+    }
 }
 
 /// Accusations between pairs, and failures of signer sets.
@@ -60,10 +67,6 @@ pub(super) struct Exclusions {
 }
 
 impl Disputes {
-    fn with<T>(&self, work: impl FnOnce(&mut DisputeState) -> T) -> T {
-        work(&mut self.0.lock())
-    }
-
     /// Records a node's accusation against a peer for the pair setup of this generation. Ignores
     /// accusations against itself or unknown parties. Returns true if it is new and should be
     /// stored; the count is bounded, so a node cannot flood the store.
@@ -77,65 +80,61 @@ impl Disputes {
         if accuser == accused || !(1..=parties).contains(&usize::from(accused)) {
             return false;
         }
-        self.with(|known| {
-            let pair = (accuser, accused);
-            let before = known.accused.get(&pair).copied();
-            if before.is_some_and(|before| before >= generation) {
-                return false;
-            }
-            known.accused.insert(pair, generation);
-            let told = known.told.entry(pair).or_default();
-            *told = told.saturating_add(1);
-            *told <= MAX_ACCUSATIONS
-        })
+
+        let mut state = self.0.lock();
+        let pair = (accuser, accused);
+        if state.accused.get(&pair).is_some_and(|before| *before >= generation) {
+            return false;
+        }
+
+        state.accused.insert(pair, generation);
+        let count = state.accusation_counts.entry(pair).or_default();
+        *count = count.saturating_add(1);
+        *count <= MAX_ACCUSATIONS
     }
 
     /// Counts an invalid signature. Returns true if this stops the set.
     pub(super) fn failed(&self, set: &[u16], now_ms: u64) -> bool {
-        self.with(|known| {
-            let failures = known.failures.entry(set.to_vec()).or_default();
-            failures.count = failures.count.saturating_add(1);
-            failures.at_ms = now_ms;
-            failures.count == FAILURES
-        })
+        let mut state = self.0.lock();
+        let failures = state.failures.entry(set.to_vec()).or_default();
+        failures.count = failures.count.saturating_add(1);
+        failures.at_ms = now_ms;
+        failures.count == FAILURES
     }
 
     /// Waits until another signature of a set may enter its second round. Keep the permit until its
     /// outcome is counted. Returns `None` if the set has been stopped meanwhile.
     pub(super) async fn admit_second_round(&self, set: &SignerSet) -> Option<OwnedSemaphorePermit> {
-        let permits = self.with(|known| {
-            let new = || Arc::new(Semaphore::new(UNVERIFIED));
-            Arc::clone(known.unverified.entry(set.clone()).or_insert_with(new))
-        });
+        let new_permits = || Arc::new(Semaphore::new(UNVERIFIED));
+        let permits =
+            Arc::clone(self.0.lock().unverified.entry(set.clone()).or_insert_with(new_permits));
         let permit = permits.acquire_owned().await.ok()?;
-        let failures = self.with(|known| known.failures.get(set).map_or(0, |it| it.count));
-        (failures < FAILURES).then_some(permit)
+
+        let failures = self.0.lock().failures.get(set).map_or(0, |failures| failures.count);
+        if failures < FAILURES { Some(permit) } else { None }
     }
 
     /// Restores a stored count.
     pub(super) fn remember(&self, set: FailedSet) {
         let failures = Failures { count: set.failures, at_ms: set.at_ms };
-        self.with(|known| known.failures.insert(set.signers, failures));
+        self.0.lock().failures.insert(set.signers, failures);
     }
 
     /// Returns the stopped sets.
     pub(super) fn stopped(&self) -> Vec<FailedSet> {
-        self.with(|known| {
-            let stopped = known.failures.iter().filter(|(_, failures)| failures.count >= FAILURES);
-            stopped
-                .map(|(set, failures)| FailedSet {
-                    signers: set.clone(),
-                    failures: failures.count,
-                    at_ms: failures.at_ms,
-                })
-                .collect()
-        })
+        let state = self.0.lock();
+        let stopped = state.stopped().map(|(set, failures)| FailedSet {
+            signers: set.clone(),
+            failures: failures.count,
+            at_ms: failures.at_ms,
+        });
+        stopped.collect()
     }
 
     /// Returns the current exclusions, from the nodes' accusations and their latest status.
     pub(super) fn exclusions(&self, links: &BTreeMap<u16, Arc<Link>>) -> Exclusions {
         let mut pairs = BTreeSet::new();
-        let mut renewed = BTreeSet::new();
+        let mut active_generations: BTreeMap<(u16, u16), u32> = BTreeMap::new();
         for link in links.values() {
             let status = link.status();
             for pair in status.iter().flat_map(|status| &status.pairs) {
@@ -151,29 +150,22 @@ impl Disputes {
                         pairs.insert(ordered(link.index(), peer));
                     }
                     Some(PairSetupState::Active) => {
-                        renewed.insert((link.index(), peer, pair.generation));
+                        let newest = active_generations.entry((link.index(), peer)).or_default();
+                        *newest = pair.generation.max(*newest);
                     }
                     Some(PairSetupState::Prepared) | None => {}
                 }
             }
         }
 
-        self.with(|known| {
-            // A dispute ends when the accuser itself has replaced the setup.
-            let settled = |accuser: u16, accused: u16, generation: u32| {
-                renewed.iter().any(|(node, peer, newer)| {
-                    (*node, *peer) == (accuser, accused) && *newer > generation
-                })
-            };
-            known
-                .accused
-                .retain(|(accuser, accused), generation| !settled(*accuser, *accused, *generation));
+        let mut state = self.0.lock();
+        // A dispute ends when the accuser itself has replaced the setup.
+        state.accused.retain(|pair, disputed| {
+            active_generations.get(pair).is_none_or(|active| *active <= *disputed)
+        });
 
-            pairs
-                .extend(known.accused.keys().map(|(accuser, accused)| ordered(*accuser, *accused)));
-            let stopped = known.failures.iter().filter(|(_, failures)| failures.count >= FAILURES);
-            Exclusions { pairs, stopped: stopped.map(|(set, _)| set.clone()).collect() }
-        })
+        pairs.extend(state.accused.keys().map(|&(accuser, accused)| ordered(accuser, accused)));
+        Exclusions { pairs, stopped: state.stopped().map(|(set, _)| set.clone()).collect() }
     }
 }
 
@@ -189,37 +181,38 @@ impl Exclusions {
 
     /// Returns whether these nodes may sign together. `set` is ascending.
     pub(super) fn allow(&self, set: &[u16]) -> bool {
-        let apart = self.pairs.iter().any(|(one, other)| set.contains(one) && set.contains(other));
-        !apart && !self.stopped.contains(set)
+        let has_dispute =
+            self.pairs.iter().any(|(one, other)| set.contains(one) && set.contains(other));
+        !has_dispute && !self.stopped.contains(set)
     }
 
     /// Returns the first allowed set of `size` nodes, ascending, preferring those early in
     /// `ranked`.
     pub(super) fn pick(&self, ranked: &[u16], size: usize) -> Option<SignerSet> {
-        let mut budget = SEARCH;
-        self.extend(&mut Vec::with_capacity(size), ranked, size, &mut budget)
+        let mut steps_left = MAX_SEARCH_STEPS;
+        self.complete(&mut Vec::with_capacity(size), ranked, size, &mut steps_left)
     }
 
-    fn extend(
+    /// Completes `chosen` to an allowed set with nodes of `rest`, by backtracking.
+    fn complete(
         &self,
         chosen: &mut Vec<u16>,
-        rest: &[u16],
+        mut rest: &[u16],
         size: usize,
-        budget: &mut usize,
+        steps_left: &mut usize,
     ) -> Option<SignerSet> {
-        *budget = budget.checked_sub(1)?;
+        *steps_left = steps_left.checked_sub(1)?;
         if chosen.len() == size {
             let mut set = chosen.clone();
             set.sort_unstable();
             return self.allow(&set).then_some(set);
         }
 
-        let mut rest = rest;
         while let Some((next, later)) = rest.split_first() {
             let fits = chosen.iter().all(|index| !self.pairs.contains(&ordered(*index, *next)));
             if fits {
                 chosen.push(*next);
-                let found = self.extend(chosen, later, size, budget);
+                let found = self.complete(chosen, later, size, steps_left);
                 chosen.pop();
                 if found.is_some() {
                     return found;

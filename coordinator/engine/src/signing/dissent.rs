@@ -1,8 +1,9 @@
 //! Nodes that have signed a different transaction summary than the coordinator's. They are asked to
 //! sign last.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
 
 use crate::links::Link;
 
@@ -12,14 +13,10 @@ pub(crate) struct Dissenters(Mutex<BTreeMap<u16, [u8; 16]>>);
 
 impl Dissenters {
     pub(crate) fn insert(&self, link: &Link) {
-        self.lock().insert(link.index(), *link.boot_id());
+        self.0.lock().insert(link.index(), *link.boot_id());
     }
 
     pub(super) fn contains(&self, link: &Link) -> bool {
-        self.lock().get(&link.index()) == Some(link.boot_id())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u16, [u8; 16]>> {
-        self.0.lock()
+        self.0.lock().get(&link.index()) == Some(link.boot_id())
     }
 }

@@ -6,6 +6,7 @@
 //! set is tried.
 
 mod explain;
+mod fill;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +14,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::FutureExt as _;
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::{
@@ -32,9 +32,9 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned,
-    entries::{FILL_INTERVAL, FillRequest, SignerSet},
+    entries::{FILL_INTERVAL, SignerSet},
     reservations::SignerEvidence,
-    tally::Tally,
+    tally::{Tally, encode_evidence},
 };
 use crate::{
     clock,
@@ -51,27 +51,29 @@ const FILL_TIMEOUT: Duration = Duration::from_secs(15);
 /// With fewer entries than this, more are requested in the background.
 const ENTRIES_LOW: usize = 2;
 
-/// The outcome of one attempt.
-enum AttemptOutcome {
-    Done(Vec<u8>),
-    /// The same signers may be tried again with another entry.
-    Burned,
-}
-
 /// A round that not every signer completed.
 struct Incomplete {
     /// Whether all signers refused, leaving the entry unused.
-    untouched: bool,
+    is_entry_unused: bool,
 }
 
+/// The signers' envelopes of both rounds, in the order of their set.
+struct Transcript {
+    openings: Vec<Vec<u8>>,
+    responses: Vec<Vec<u8>>,
+}
+
+/// The state of one signature.
 pub(super) struct Run<'a> {
     signing: &'a Arc<Signing>,
     job: &'a SigningJob,
+    /// The task's position in its request.
     number: u32,
     task: &'a Task,
-    base: u32,
+    first_attempt: u32,
     start: Instant,
     links: BTreeMap<u16, Arc<Link>>,
+    /// The nodes that may sign, best first.
     ranked: Vec<u16>,
     /// The entry for the first attempt, if it was taken together with those of other tasks.
     gathered: Option<(SignerSet, SessionId)>,
@@ -89,11 +91,10 @@ pub(super) struct Run<'a> {
 /// none finds its own.
 pub(super) async fn gather_entries(runs: &mut [Run<'_>]) {
     let count = runs.len();
-    let Some((set, first)) = runs.first_mut().and_then(|first| Some((first.choose()?, first)))
-    else {
-        return;
-    };
-    let entries = first.entries(&set, count).await;
+    let Some(first) = runs.first_mut() else { return };
+    let Some(set) = first.choose() else { return };
+
+    let entries = first.take_entries(&set, count).await;
     if entries.is_empty() {
         for run in runs.iter_mut() {
             run.barred.insert(set.clone());
@@ -109,15 +110,16 @@ impl<'a> Run<'a> {
         signing: &'a Arc<Signing>,
         job: &'a SigningJob,
         ranked: &[Arc<Link>],
-        (number, task): (u32, &'a Task),
-        base: u32,
+        number: u32,
+        task: &'a Task,
+        first_attempt: u32,
     ) -> Self {
         Self {
             signing,
             job,
             number,
             task,
-            base,
+            first_attempt,
             start: Instant::now(),
             ranked: ranked.iter().map(|link| link.index()).collect(),
             links: ranked.iter().map(|link| (link.index(), Arc::clone(link))).collect(),
@@ -132,17 +134,17 @@ impl<'a> Run<'a> {
 
     /// Runs to completion.
     pub(super) async fn finish(mut self) -> TaskOutcome {
-        let result = self.work().await;
-        TaskOutcome { result, found: self.tally.found }
+        let result = self.sign().await;
+        TaskOutcome { result, observations: self.tally.observations }
     }
 
-    async fn work(&mut self) -> Result<TaskSigned, SigningFailure> {
-        let mut attempt = self.base;
+    async fn sign(&mut self) -> Result<TaskSigned, SigningFailure> {
+        let mut attempt = self.first_attempt;
         for _ in 0..TRIES {
             let (set, entry) = match (self.gathered.take(), self.choose()) {
                 (Some((set, entry)), _) => (set, Some(entry)),
                 (None, Some(set)) => {
-                    let entry = self.entries(&set, 1).await.pop();
+                    let entry = self.take_entries(&set, 1).await.pop();
                     (set, entry)
                 }
                 (None, None) => break,
@@ -162,29 +164,30 @@ impl<'a> Run<'a> {
             evidence.record_wait(&mut self.timings_us, clock::micros_since(asked));
 
             let request = self.request(&set)?;
-            match self.attempt(&set, &entry, &request, &evidence, attempt).await {
-                AttemptOutcome::Done(signature) => {
-                    return Ok(TaskSigned {
-                        signature,
-                        signers: set.iter().map(|index| u32::from(*index)).collect(),
-                        timings_us: core::mem::take(&mut self.timings_us),
-                    });
-                }
-                AttemptOutcome::Burned => attempt = attempt.wrapping_add(1),
+            if let Some(signature) = self.attempt(&set, &entry, &request, &evidence, attempt).await
+            {
+                return Ok(TaskSigned {
+                    signature,
+                    signers: set.iter().map(|index| u32::from(*index)).collect(),
+                    timings_us: core::mem::take(&mut self.timings_us),
+                });
             }
+            attempt = attempt.wrapping_add(1);
         }
         Err(self.tally.conclude(self.job.key.package.params()))
     }
 
     /// Returns the signers of the first attempt.
     pub(super) fn first_signers(&self) -> Option<SignerSet> {
-        self.gathered.as_ref().map(|(set, _)| set.clone()).or_else(|| self.choose())
+        match &self.gathered {
+            Some((set, _)) => Some(set.clone()),
+            None => self.choose(),
+        }
     }
 
     /// Selects the signers: a set with an entry ready if there is one, otherwise the best-ranked
     /// set.
     fn choose(&self) -> Option<SignerSet> {
-        let size = usize::from(self.job.key.package.params().threshold());
         // Another run may have found a node silent since this one began.
         let is_free = |index: &u16| !self.out.contains(index) && self.signing.is_available(*index);
         let free: Vec<u16> = self.ranked.iter().copied().filter(is_free).collect();
@@ -194,39 +197,42 @@ impl<'a> Run<'a> {
             let link = self.links.get(index);
             link.is_some_and(|link| self.signing.dissenters.contains(link))
         };
-        let agreeing: Vec<u16> = trusted.iter().copied().filter(|it| !dissents(it)).collect();
+        let agreeing: Vec<u16> = trusted.iter().copied().filter(|index| !dissents(index)).collect();
+
         // Dissenting and blamed nodes are used only if no set exists without them.
-        self.choose_among(&agreeing, size)
-            .or_else(|| self.choose_among(&trusted, size))
-            .or_else(|| self.choose_among(&free, size))
+        [agreeing, trusted, free].iter().find_map(|candidates| self.choose_among(candidates))
     }
 
-    fn choose_among(&self, free: &[u16], size: usize) -> Option<SignerSet> {
+    fn choose_among(&self, candidates: &[u16]) -> Option<SignerSet> {
+        let size = self.job.key.threshold();
         let mut exclusions = self.signing.disputes.exclusions(&self.links);
         exclusions.bar(&self.barred);
+
+        // A set with a node that is not a candidate has no rank.
         let rank = |set: &SignerSet| -> Option<usize> {
-            let places = set.iter().map(|index| free.iter().position(|other| other == index));
-            places.sum()
+            set.iter().map(|index| candidates.iter().position(|other| other == index)).sum()
         };
-        let ready = self
-            .signing
-            .entries
+        let entries = &self.signing.entries;
+        let best_with_entry = entries
             .sets()
             .into_iter()
             .filter(|set| set.len() == size && exclusions.allow(set))
-            .filter(|set| self.signing.entries.depth(set, &self.links) > 0)
+            .filter(|set| entries.depth(set, &self.links) > 0)
             .filter_map(|set| Some((rank(&set)?, set)))
             .min();
-        ready.map(|(_, set)| set).or_else(|| exclusions.pick(free, size))
+        best_with_entry.map(|(_, set)| set).or_else(|| exclusions.pick(candidates, size))
     }
 
     /// Takes `count` entries of a set in turn with other signatures, and has the nodes make them if
     /// necessary. Returns fewer if a node fails or the time runs out.
-    async fn entries(&mut self, set: &SignerSet, count: usize) -> Vec<SessionId> {
-        let (signing, links) = (self.signing, &self.links);
-        let (mut waiter, mut taken) = (signing.entries.wait_for(set, count), Vec::new());
+    async fn take_entries(&mut self, set: &SignerSet, count: usize) -> Vec<SessionId> {
+        let signing = self.signing;
+        let links = &self.links;
+        let mut waiter = signing.entries.wait_for(set, count);
+        let mut taken = Vec::new();
         // Other waiters may have a node's new link, and must not share a request over the old one.
-        let closed = || set.iter().find(|index| links.get(index).is_some_and(|it| it.is_closed()));
+        let closed =
+            || set.iter().find(|index| links.get(index).is_some_and(|link| link.is_closed()));
         let refill = async {
             loop {
                 if let Some(index) = closed() {
@@ -255,7 +261,7 @@ impl<'a> Run<'a> {
 
         for (index, error) in failures {
             if let Some(link) = self.links.get(&index).cloned() {
-                self.lost(set, &link, &error);
+                self.lose_signer(set, &link, &error);
             }
         }
         taken
@@ -277,7 +283,8 @@ impl<'a> Run<'a> {
             .map_err(|error| SigningFailure::internal(error.to_string()))
     }
 
-    /// Runs both rounds with one entry, which is spent whatever the result.
+    /// Runs both rounds with one entry, and returns the signature if they succeed. The entry is
+    /// spent unless all signers refuse to open it.
     async fn attempt(
         &mut self,
         set: &SignerSet,
@@ -285,7 +292,7 @@ impl<'a> Run<'a> {
         request: &SigningRequest,
         evidence: &SignerEvidence,
         attempt: u32,
-    ) -> AttemptOutcome {
+    ) -> Option<Vec<u8>> {
         let begin_us = clock::micros_since(self.start);
 
         let open = v1::EcdsaOpen {
@@ -296,14 +303,14 @@ impl<'a> Run<'a> {
             epoch: self.job.key.package.epoch().0,
             attempt,
             task: self.number,
-            entry: name(entry),
+            entry: entry_to_wire(entry),
             signers: set.iter().map(|index| u32::from(*index)).collect(),
             sharing: Some(sharing_to_wire(sharing_of(&self.job.key.package))),
             vouchers: Vec::new(),
             turn: self.job.turn,
         };
 
-        self.tally.found.asked.extend(set.iter().copied());
+        self.tally.observations.asked.extend(set.iter().copied());
         let body = |signer| {
             coordinator_frame::Body::EcdsaOpen(v1::EcdsaOpen {
                 vouchers: evidence.proofs_for(signer),
@@ -312,37 +319,45 @@ impl<'a> Run<'a> {
         };
         let openings = match self.round(set, entry, body, Kind::EcdsaOpen).await {
             Ok(openings) => openings,
-            Err(Incomplete { untouched }) => {
-                if untouched {
+            Err(Incomplete { is_entry_unused }) => {
+                if is_entry_unused {
                     self.signing.entries.restore(set, entry);
                 }
-                return AttemptOutcome::Burned;
+                return None;
             }
         };
 
         let opened_us = clock::micros_since(self.start);
-        let Some(_unverified) = self.admit_second_round(set).await else {
+        let Some(_permit) = self.admit_second_round(set).await else {
             self.barred.insert(set.clone());
-            return AttemptOutcome::Burned;
+            return None;
         };
-        let finish = v1::EcdsaFinish { entry: name(entry), round1: openings.clone() };
+        let finish = v1::EcdsaFinish { entry: entry_to_wire(entry), round1: openings.clone() };
         let body = |_| coordinator_frame::Body::EcdsaFinish(finish.clone());
-        let Ok(responses) = self.round(set, entry, body, Kind::EcdsaRespond).await else {
-            return AttemptOutcome::Burned;
-        };
+        let responses = self.round(set, entry, body, Kind::EcdsaRespond).await.ok()?;
 
         let answered_us = clock::micros_since(self.start);
         self.timings_us.insert("open".into(), opened_us.saturating_sub(begin_us));
         self.timings_us.insert("respond".into(), answered_us.saturating_sub(opened_us));
-        let plain = |envelopes: Vec<Bytes>| -> Vec<Vec<u8>> {
-            envelopes.into_iter().map(|bytes| bytes.to_vec()).collect()
-        };
 
-        let roster = self.signing.links.roster();
-        let rounds = [plain(openings), plain(responses)];
-        let [openings, responses] = &rounds;
-        match combine(roster, request, entry, openings, responses) {
-            Ok(signature) => AttemptOutcome::Done(match ecdsa_hash(self.task) {
+        let transcript = Transcript {
+            openings: openings.into_iter().map(Vec::from).collect(),
+            responses: responses.into_iter().map(Vec::from).collect(),
+        };
+        self.combine(set, entry, request, &transcript).await
+    }
+
+    /// Combines the responses into the signature, or finds out who is at fault.
+    async fn combine(
+        &mut self,
+        set: &SignerSet,
+        entry: &SessionId,
+        request: &SigningRequest,
+        transcript: &Transcript,
+    ) -> Option<Vec<u8>> {
+        let Transcript { openings, responses } = transcript;
+        match combine(self.signing.links.roster(), request, entry, openings, responses) {
+            Ok(signature) => Some(match ecdsa_hash(self.task) {
                 Some(EcdsaHash::Keccak256 | EcdsaHash::Sha256) => {
                     signature.to_recoverable_bytes().to_vec()
                 }
@@ -350,11 +365,11 @@ impl<'a> Run<'a> {
             }),
             Err(error) => {
                 if self.are_authentic(set, responses)
-                    && !self.is_explained(set, entry, request, &rounds, &error).await
+                    && !self.is_explained(set, entry, request, transcript, &error).await
                 {
-                    self.failed(set, &error);
+                    self.record_failed_combination(set, &error);
                 }
-                AttemptOutcome::Burned
+                None
             }
         }
     }
@@ -362,14 +377,20 @@ impl<'a> Run<'a> {
     /// Waits for the set's turn in round 2. Returns `None` if a signer has cheated in another
     /// signature, or has stopped answering while this one waited.
     async fn admit_second_round(&self, set: &SignerSet) -> Option<OwnedSemaphorePermit> {
-        let silent = || {
+        let count_silent = || {
             let links = set.iter().filter_map(|index| self.links.get(index));
             links.filter(|link| link.is_deprioritised()).count()
         };
-        let (before, admission) = (silent(), self.signing.disputes.admit_second_round(set));
+        let silent_before = count_silent();
+        let admission = self.signing.disputes.admit_second_round(set);
         let permit = tokio::time::timeout(FILL_TIMEOUT, admission).await.ok()??;
-        let cheats = |index: &u16| self.signing.is_blamed(*index) && !self.blamed.contains(index);
-        (silent() <= before && !set.iter().any(cheats)).then_some(permit)
+
+        let is_newly_blamed =
+            |index: &u16| self.signing.is_blamed(*index) && !self.blamed.contains(index);
+        if count_silent() > silent_before || set.iter().any(is_newly_blamed) {
+            return None;
+        }
+        Some(permit)
     }
 
     /// Calls all signers concurrently. Returns their envelopes if every one is valid.
@@ -380,9 +401,11 @@ impl<'a> Run<'a> {
         body: impl Fn(u16) -> coordinator_frame::Body,
         kind: Kind,
     ) -> Result<Vec<Bytes>, Incomplete> {
-        let (deadline, policy) = (self.signing.config.answer_timeout, *self.job.approved.policy());
+        let deadline = self.signing.config.answer_timeout;
+        let policy = *self.job.approved.policy();
         let calls = set.iter().filter_map(|index| self.links.get(index)).map(|link| {
-            let (link, body) = (Arc::clone(link), body(link.index()));
+            let link = Arc::clone(link);
+            let body = body(link.index());
             async move {
                 let answer = link.call_to_sign(body, policy, deadline).await;
                 (link, answer)
@@ -392,48 +415,58 @@ impl<'a> Run<'a> {
 
         let mut envelopes = Vec::with_capacity(set.len());
         // If a node has lost or already opened the entry, it must not be offered again.
-        let untouched = answers.iter().all(
+        let is_entry_unused = answers.iter().all(
             |(_, answer)| matches!(answer, Err(CallError::Refused(failure, _)) if !is_gone(failure)),
         );
         for (link, answer) in answers {
             match answer.and_then(|body| envelope_of(body, entry, kind)) {
                 Ok(envelope) => {
-                    // A valid signature authenticates the responses; see `attempt`.
-                    if kind == Kind::EcdsaRespond || self.is_by(&link, kind, &envelope) {
-                        self.tally.gave(link.index());
+                    // A valid signature authenticates the responses; see `combine`.
+                    if kind == Kind::EcdsaRespond || self.authenticate(&link, kind, &envelope) {
+                        self.tally.record_contribution(link.index());
                         envelopes.push(envelope);
                     }
                 }
-                Err(error) => self.lost(set, &link, &error),
+                Err(error) => self.lose_signer(set, &link, &error),
             }
         }
-        if envelopes.len() == set.len() { Ok(envelopes) } else { Err(Incomplete { untouched }) }
+        if envelopes.len() == set.len() {
+            Ok(envelopes)
+        } else {
+            Err(Incomplete { is_entry_unused })
+        }
     }
 
-    /// Checks each signer's response with [`Self::is_by`].
+    /// Authenticates every response, so that each signer of a forged one is blamed.
     fn are_authentic(&mut self, set: &SignerSet, responses: &[Vec<u8>]) -> bool {
         let links: Vec<_> = set.iter().filter_map(|index| self.links.get(index).cloned()).collect();
-        let sent = links.iter().zip(responses);
-        sent.filter(|(link, response)| !self.is_by(link, Kind::EcdsaRespond, response)).count() == 0
+        let mut are_authentic = true;
+        for (link, response) in links.iter().zip(responses) {
+            are_authentic &= self.authenticate(link, Kind::EcdsaRespond, response);
+        }
+        are_authentic
     }
 
-    /// Returns whether an envelope belongs to this round and is signed by the node that sent it.
-    fn is_by(&mut self, link: &Link, kind: Kind, envelope: &[u8]) -> bool {
-        let opened = Envelope::open(self.signing.links.roster(), envelope);
-        let good = opened.is_ok_and(|opened| {
-            opened.header().kind == kind && opened.header().from == link.node()
-        });
-        if !good {
+    /// Returns whether an envelope is the sender's own, and blames the sender if it is not.
+    fn authenticate(&mut self, link: &Link, kind: Kind, envelope: &[u8]) -> bool {
+        let is_own = self.is_own(link, kind, envelope);
+        if !is_own {
             self.out.insert(link.index());
             let fault = "answered with an envelope that is not its own".to_owned();
             self.tally.record_culprit(self.signing, link.index(), fault, Bytes::new());
         }
-        good
+        is_own
+    }
+
+    /// Returns whether an envelope belongs to this round and is signed by the node that sent it.
+    fn is_own(&self, link: &Link, kind: Kind, envelope: &[u8]) -> bool {
+        Envelope::open(self.signing.links.roster(), envelope)
+            .is_ok_and(|opened| opened.header().kind == kind && opened.header().from == link.node())
     }
 
     /// Handles a signer that returned no envelope. If it accuses another member of the set, that
     /// pair is excluded. Accusations against nodes outside the set are ignored.
-    fn lost(&mut self, set: &SignerSet, link: &Link, error: &CallError) {
+    fn lose_signer(&mut self, set: &SignerSet, link: &Link, error: &CallError) {
         log::info!(request = %self.job.id, task = self.number, node = link.index(), %error, "no signature share from this node");
         if let CallError::Refused(failure, _) = error {
             // A missing entry is not the node's fault.
@@ -450,22 +483,22 @@ impl<'a> Run<'a> {
                 .filter_map(|index| u16::try_from(*index).ok())
                 .filter(|index| *index != link.index() && set.contains(index));
             let parties = self.signing.links.roster().len();
-            let mut parted = false;
+            let mut has_accused = false;
             for peer in peers {
                 self.signing.disputes.accuse(link.index(), peer, u32::MAX, parties);
-                parted = true;
+                has_accused = true;
             }
-            if failure.code() == FailureCode::Aborted && parted {
+            if failure.code() == FailureCode::Aborted && has_accused {
                 return;
             }
         }
 
         self.out.insert(link.index());
-        self.tally.lost(link, error);
+        self.tally.record_failure(link, error);
     }
 
     /// Handles a failed combination after all signers have answered.
-    fn failed(&mut self, set: &SignerSet, error: &Error) {
+    fn record_failed_combination(&mut self, set: &SignerSet, error: &Error) {
         log::error!(request = %self.job.id, task = self.number, signers = ?set, %error, "alert: the signature shares do not combine");
         let Error::Aborted(abort) = error else {
             self.barred.insert(set.clone());
@@ -476,18 +509,14 @@ impl<'a> Run<'a> {
                 log::error!(signers = ?set, "alert: signatures of these signers do not verify; they are not asked together again");
             }
             self.barred.insert(set.clone());
-            self.tally.found.unexplained.push(set.clone());
+            self.tally.observations.unexplained.push(set.clone());
             return;
         }
         self.accuse(abort);
     }
 
     fn accuse(&mut self, abort: &Abort) {
-        let evidence = abort
-            .evidence
-            .as_ref()
-            .map(|evidence| Bytes::from(evidence.encode()))
-            .unwrap_or_default();
+        let evidence = encode_evidence(abort);
         for (node, _) in &abort.culprits {
             let Some(index) = self.signing.links.roster().index(node) else {
                 continue;
@@ -504,7 +533,7 @@ fn is_gone(failure: &Failure) -> bool {
     matches!(failure.code(), FailureCode::Stale | FailureCode::Replayed)
 }
 
-fn name(entry: &SessionId) -> Bytes {
+fn entry_to_wire(entry: &SessionId) -> Bytes {
     Bytes::copy_from_slice(entry.as_bytes())
 }
 
@@ -523,65 +552,5 @@ fn envelope_of(body: node_frame::Body, entry: &SessionId, kind: Kind) -> Result<
     match envelope.first() {
         Some(version) if *version != VERSION => Err(CallError::OtherVersion(*version)),
         _ => Ok(envelope),
-    }
-}
-
-impl Signing {
-    /// Asks the nodes of a set for entries, unless a recent request is enough. They report them
-    /// unsolicited once they are ready. The request runs even if the result is dropped.
-    fn fill(self: &Arc<Self>, set: &SignerSet, links: &BTreeMap<u16, Arc<Link>>) -> FillRequest {
-        self.entries.fill(set, |count| {
-            let members: Vec<_> =
-                set.iter().filter_map(|index| links.get(index).cloned()).collect();
-            let (signing, set) = (Arc::clone(self), set.clone());
-            let calls = async move {
-                let calls = members.iter().map(|link| signing.ask_entries(link, &set, count));
-                let answers = members.iter().zip(join_all(calls).await);
-                answers.filter_map(|(link, answer)| Some((link.index(), answer.err()?))).collect()
-            };
-            let request: FillRequest = calls.boxed().shared();
-            self.tasks.spawn(request.clone());
-            request
-        })
-    }
-
-    /// Asks one node for more entries of a set, and records those that it already has.
-    async fn ask_entries(
-        &self,
-        link: &Link,
-        set: &SignerSet,
-        count: usize,
-    ) -> Result<(), CallError> {
-        let fill = v1::FillPool {
-            signers: set.iter().map(|index| u32::from(*index)).collect(),
-            count: u32::try_from(count).unwrap_or(u32::MAX),
-        };
-        let lists = self.entries.lists(set, link.index());
-        let body = coordinator_frame::Body::FillPool(fill);
-        let node_frame::Body::PoolEntries(list) =
-            link.call_or_mark_silent(body, self.config.answer_timeout).await?
-        else {
-            return Err(CallError::WrongKind);
-        };
-        // A list that has arrived meanwhile may be the newer one.
-        if self.entries.lists(set, link.index()) == lists {
-            self.record_entries(link, &list);
-        }
-        Ok(())
-    }
-
-    /// Records the entries of a set that a node holds.
-    pub(crate) fn record_entries(&self, link: &Link, list: &v1::PoolEntries) {
-        if !self.entries.note(link, self.links.roster().len(), list) {
-            log::warn!(node = link.index(), "dropped an invalid list of pool entries");
-        }
-    }
-
-    /// Records a failed check between a node and a peer. They do not sign together until their
-    /// setup is replaced. Returns true if the alarm is new and should be stored.
-    pub(crate) fn record_alarm(&self, link: &Link, alarm: &v1::PairAlarm) -> bool {
-        let parties = self.links.roster().len();
-        u16::try_from(alarm.peer)
-            .is_ok_and(|peer| self.disputes.accuse(link.index(), peer, alarm.generation, parties))
     }
 }

@@ -4,7 +4,6 @@
 //! out once; the nodes also enforce that an entry is opened only once. Signatures that find no
 //! entry are served in the order of their arrival.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
@@ -12,9 +11,10 @@ use std::{
 };
 
 use futures_util::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
 use quorate_core::id::SessionId;
 use quorate_proto::v1;
-use tokio::sync::{Notify, futures::Notified};
+use tokio::sync::Notify;
 
 use crate::links::{CallError, Link};
 
@@ -37,13 +37,15 @@ pub(super) type SignerSet = Vec<u16>;
 /// A request for entries to all nodes of a set. It resolves to the calls that failed.
 pub(super) type FillRequest = Shared<BoxFuture<'static, Vec<(u16, CallError)>>>;
 
+/// The id of an entry.
+type EntryId = [u8; 32];
+
 /// One node's reported entries for one set.
 #[derive(Debug, Default)]
 struct ReportedEntries {
     boot_id: [u8; 16],
-    entries: BTreeSet<[u8; 32]>,
-    /// The number of lists received.
-    lists: u64,
+    entries: BTreeSet<EntryId>,
+    lists_received: u64,
 }
 
 /// The latest [`FillRequest`] of a set.
@@ -69,9 +71,9 @@ impl LastFill {
 /// The entries of one set, and the signatures that wait for them.
 #[derive(Debug, Default)]
 struct Pool {
-    told: BTreeMap<u16, ReportedEntries>,
+    reported: BTreeMap<u16, ReportedEntries>,
     /// The entries that all nodes list and that were not taken.
-    ready: BTreeSet<[u8; 32]>,
+    ready: BTreeSet<EntryId>,
     /// Only its holder takes entries. Tokio's mutex serves waiters in order.
     turn: Arc<tokio::sync::Mutex<()>>,
     /// The number of entries that the holder and the waiters still need.
@@ -80,12 +82,13 @@ struct Pool {
 }
 
 impl Pool {
-    fn update(&mut self, set: &[u16], taken: &BTreeSet<[u8; 32]>) {
-        let lists: Option<Vec<_>> = set.iter().map(|index| self.told.get(index)).collect();
+    /// Derives the ready entries from the nodes' lists.
+    fn update(&mut self, set: &[u16], taken: &BTreeSet<EntryId>) {
+        let lists: Option<Vec<_>> = set.iter().map(|index| self.reported.get(index)).collect();
         self.ready = match lists.as_deref() {
             Some([first, others @ ..]) => {
                 let is_shared =
-                    |entry: &&[u8; 32]| others.iter().all(|it| it.entries.contains(*entry));
+                    |entry: &&EntryId| others.iter().all(|list| list.entries.contains(*entry));
                 first.entries.difference(taken).filter(is_shared).copied().collect()
             }
             _ => BTreeSet::new(),
@@ -94,8 +97,8 @@ impl Pool {
 
     /// Returns whether all lists are from the nodes' current starts.
     fn is_current(&self, links: &BTreeMap<u16, Arc<Link>>) -> bool {
-        self.told.iter().all(|(index, told)| {
-            links.get(index).is_some_and(|link| told.boot_id == *link.boot_id())
+        self.reported.iter().all(|(index, list)| {
+            links.get(index).is_some_and(|link| list.boot_id == *link.boot_id())
         })
     }
 }
@@ -103,14 +106,29 @@ impl Pool {
 #[derive(Debug, Default)]
 struct Table {
     pools: BTreeMap<SignerSet, Pool>,
-    taken: BTreeSet<[u8; 32]>,
-    order: VecDeque<[u8; 32]>,
+    /// The last [`REMEMBERED`] entries that were taken.
+    taken: BTreeSet<EntryId>,
+    /// The same entries, oldest first.
+    taken_order: VecDeque<EntryId>,
+}
+
+impl Table {
+    fn remember_taken(&mut self, entry: EntryId) {
+        self.taken.insert(entry);
+        self.taken_order.push_back(entry);
+        if self.taken_order.len() > REMEMBERED
+            && let Some(oldest) = self.taken_order.pop_front()
+        {
+            self.taken.remove(&oldest);
+        }
+    }
 }
 
 /// The entries reported by all nodes.
 #[derive(Debug, Default)]
 pub(super) struct Entries {
     table: Mutex<Table>,
+    /// Signals that entries may have become available.
     changed: Notify,
 }
 
@@ -134,11 +152,13 @@ impl Waiter<'_> {
     ) {
         let _turn = self.turn.lock().await;
         loop {
-            let changed = self.entries.changed();
+            let changed = self.entries.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            let next = core::iter::from_fn(|| self.entries.take(self.set, links, leads));
-            for entry in next.take(self.missing) {
+
+            while self.missing > 0
+                && let Some(entry) = self.entries.take(self.set, links, leads)
+            {
                 taken.push(entry);
                 self.missing = self.missing.saturating_sub(1);
             }
@@ -152,28 +172,25 @@ impl Waiter<'_> {
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        if let Some(pool) = self.entries.lock().pools.get_mut(self.set) {
+        if let Some(pool) = self.entries.table.lock().pools.get_mut(self.set) {
             pool.waiting = pool.waiting.saturating_sub(self.missing);
         }
     }
 }
 
 impl Entries {
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        self.table.lock()
-    }
-
     /// Returns the number of lists that a node has sent for a set.
-    pub(super) fn lists(&self, set: &[u16], node: u16) -> u64 {
-        let table = self.lock();
-        table.pools.get(set).and_then(|pool| pool.told.get(&node)).map_or(0, |told| told.lists)
+    pub(super) fn lists_received(&self, set: &[u16], node: u16) -> u64 {
+        let table = self.table.lock();
+        let reported = table.pools.get(set).and_then(|pool| pool.reported.get(&node));
+        reported.map_or(0, |reported| reported.lists_received)
     }
 
     /// Replaces a node's list for one set. Returns false if the list is invalid for this node.
-    pub(super) fn note(&self, link: &Link, parties: usize, list: &v1::PoolEntries) -> bool {
+    pub(super) fn record(&self, link: &Link, parties: usize, list: &v1::PoolEntries) -> bool {
         let set: Option<SignerSet> =
             list.signers.iter().map(|index| u16::try_from(*index).ok()).collect();
-        let entries: Option<BTreeSet<[u8; 32]>> =
+        let entries: Option<BTreeSet<EntryId>> =
             list.entries.iter().map(|entry| entry.as_ref().try_into().ok()).collect();
         let (Some(set), Some(entries)) = (set, entries) else {
             return false;
@@ -186,20 +203,20 @@ impl Entries {
             return false;
         }
 
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let Table { pools, taken, .. } = &mut *table;
-        let has_told = |pool: &&Pool| pool.told.contains_key(&link.index());
-        let is_new = pools.get(&set).filter(has_told).is_none();
-        if is_new && pools.values().filter(has_told).count() >= SETS_PER_NODE {
+        let has_reported = |pool: &&Pool| pool.reported.contains_key(&link.index());
+        let is_new = pools.get(&set).filter(has_reported).is_none();
+        if is_new && pools.values().filter(has_reported).count() >= SETS_PER_NODE {
             return false;
         }
 
         let pool = pools.entry(set.clone()).or_default();
-        let told = pool.told.entry(link.index()).or_default();
-        *told = ReportedEntries {
+        let reported = pool.reported.entry(link.index()).or_default();
+        *reported = ReportedEntries {
             boot_id: *link.boot_id(),
             entries,
-            lists: told.lists.wrapping_add(1),
+            lists_received: reported.lists_received.wrapping_add(1),
         };
         pool.update(&set, taken);
 
@@ -208,14 +225,9 @@ impl Entries {
         true
     }
 
-    /// Resolves when entries may have become available.
-    fn changed(&self) -> Notified<'_> {
-        self.changed.notified()
-    }
-
     /// Joins the queue for `count` entries of a set.
     pub(super) fn wait_for<'e>(&'e self, set: &'e [u16], count: usize) -> Waiter<'e> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let pool = table.pools.entry(set.to_vec()).or_default();
         pool.waiting = pool.waiting.saturating_add(count);
         Waiter { entries: self, set, turn: Arc::clone(&pool.turn), missing: count }
@@ -230,26 +242,20 @@ impl Entries {
         links: &BTreeMap<u16, Arc<Link>>,
         leads: bool,
     ) -> Option<SessionId> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let pool = table.pools.get_mut(set).filter(|pool| pool.is_current(links))?;
         let entry = if leads { pool.ready.pop_first()? } else { pool.ready.pop_last()? };
         pool.waiting = pool.waiting.saturating_sub(1);
         if let Some(fill) = &mut pool.fill {
             fill.expected = fill.expected.saturating_sub(1);
         }
-        table.taken.insert(entry);
-        table.order.push_back(entry);
-        if table.order.len() > REMEMBERED
-            && let Some(oldest) = table.order.pop_front()
-        {
-            table.taken.remove(&oldest);
-        }
+        table.remember_taken(entry);
         Some(SessionId::from_bytes(entry))
     }
 
     /// Makes an entry available again after all its signers refused to open it.
     pub(super) fn restore(&self, set: &[u16], entry: &SessionId) {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let Table { pools, taken, .. } = &mut *table;
         taken.remove(entry.as_bytes());
         if let Some(pool) = pools.get_mut(set) {
@@ -261,14 +267,14 @@ impl Entries {
 
     /// Returns the number of usable entries of a set that nobody waits for.
     pub(super) fn depth(&self, set: &[u16], links: &BTreeMap<u16, Arc<Link>>) -> usize {
-        let table = self.lock();
+        let table = self.table.lock();
         let pool = table.pools.get(set).filter(|pool| pool.is_current(links));
         pool.map_or(0, |pool| pool.ready.len().saturating_sub(pool.waiting))
     }
 
     /// Returns the sets that nodes have reported, or that were asked for.
     pub(super) fn sets(&self) -> Vec<SignerSet> {
-        self.lock().pools.keys().cloned().collect()
+        self.table.lock().pools.keys().cloned().collect()
     }
 
     /// Returns the request for entries that serves a set's waiters. If there is none, `start` makes
@@ -278,11 +284,14 @@ impl Entries {
         set: &[u16],
         start: impl FnOnce(usize) -> FillRequest,
     ) -> FillRequest {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let pool = table.pools.entry(set.to_vec()).or_default();
-        if let Some(last) = pool.fill.as_ref().filter(|last| last.covers(pool.waiting)) {
+        if let Some(last) = &pool.fill
+            && last.covers(pool.waiting)
+        {
             return last.request.clone();
         }
+
         // Nodes put off a last, small run while their pool is in use, so ask for more than is needed.
         let expected = pool.waiting.saturating_add(pool.waiting / 4).saturating_add(SPARE);
         let request = start(expected);
@@ -309,7 +318,7 @@ mod tests {
             })
         };
         let arrive = |name: u8| {
-            entries.lock().pools.get_mut(&set[..]).unwrap().ready.insert([name; 32]);
+            entries.table.lock().pools.get_mut(&set[..]).unwrap().ready.insert([name; 32]);
             entries.changed.notify_waiters();
         };
         let [mut first, mut abandoned, mut last] = [2, 1, 1].map(wait);

@@ -30,7 +30,7 @@ use super::{
     LATE_MS, Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned,
     pools::PooledCommitment,
     reservations::{PROOFS_TIMING, SignerEvidence},
-    tally::Tally,
+    tally::{Tally, encode_evidence},
 };
 use crate::{
     clock,
@@ -69,29 +69,37 @@ enum SignerState {
     Out,
 }
 
+/// The state of one signature. A node is identified here by its index in the key, which may differ
+/// from its number in the cluster file.
 pub(super) struct Run<'a> {
     signing: &'a Arc<Signing>,
     job: &'a SigningJob,
+    /// The task's position in its request.
     number: u32,
     task: &'a Task,
-    base: u32,
+    /// The number on the wire of the robust coordinator's attempt 0.
+    first_attempt: u32,
     start: Instant,
     links: BTreeMap<u16, Arc<Link>>,
-    order: Vec<u16>,
+    /// The nodes that may sign, best first.
+    ranked: Vec<u16>,
     states: BTreeMap<u16, SignerState>,
+    /// The commitments that the robust coordinator has not used yet, by their encoding.
     offered: BTreeMap<Vec<u8>, (u16, PooledCommitment)>,
     asked: BTreeMap<Attempt, PendingAttempt>,
+    /// The envelopes of the shares, which are the evidence if one is invalid.
     shares: BTreeMap<(Attempt, u16), Bytes>,
     /// The shares of the first attempt while nothing has gone wrong. If they add up to a valid
     /// signature, none needs a check of its own.
     unchecked: Option<BTreeMap<PartyIndex, SignatureShare>>,
-    next: Vec<(u16, Vec<Bytes>)>,
+    /// The new commitments that came with the shares.
+    next_commitments: Vec<(Arc<Link>, Vec<Bytes>)>,
     events: FuturesUnordered<BoxFuture<'a, RunEvent>>,
     /// The number of outstanding calls, not counting lateness timers.
-    open: usize,
+    open_calls: usize,
     tally: Tally,
     timings_us: BTreeMap<String, u64>,
-    done: Option<[u8; 64]>,
+    signature: Option<[u8; 64]>,
 }
 
 impl<'a> Run<'a> {
@@ -99,53 +107,52 @@ impl<'a> Run<'a> {
         signing: &'a Arc<Signing>,
         job: &'a SigningJob,
         ranked: &[Arc<Link>],
-        (number, task): (u32, &'a Task),
-        base: u32,
+        number: u32,
+        task: &'a Task,
+        first_attempt: u32,
     ) -> Self {
-        // From here on nodes are identified by their index in the key.
-        let order: Vec<(u16, Arc<Link>)> = ranked
+        let index_in_key =
+            |link: &Arc<Link>| job.key.package.index_of(&link.node()).map(PartyIndex::get);
+        let links: BTreeMap<_, _> = ranked
             .iter()
-            .filter_map(|link| {
-                Some((job.key.package.index_of(&link.node())?.get(), Arc::clone(link)))
-            })
+            .filter_map(|link| Some((index_in_key(link)?, Arc::clone(link))))
             .collect();
-        let links: BTreeMap<_, _> =
-            order.iter().map(|(index, link)| (*index, Arc::clone(link))).collect();
 
         Self {
             signing,
             job,
             number,
             task,
-            base,
+            first_attempt,
             start: Instant::now(),
             states: links.keys().map(|index| (*index, SignerState::Spare)).collect(),
-            order: order.iter().map(|(index, _)| *index).collect(),
+            ranked: ranked.iter().filter_map(index_in_key).collect(),
             links,
             offered: BTreeMap::new(),
             asked: BTreeMap::new(),
             shares: BTreeMap::new(),
             unchecked: Some(BTreeMap::new()),
-            next: Vec::new(),
+            next_commitments: Vec::new(),
             events: FuturesUnordered::new(),
-            open: 0,
+            open_calls: 0,
             tally: Tally::default(),
             timings_us: BTreeMap::new(),
-            done: None,
+            signature: None,
         }
     }
 
     /// Runs to completion.
     pub(super) async fn finish(mut self) -> TaskOutcome {
-        let result = match self.work().await {
+        let result = match self.sign().await {
             Ok(()) => self.conclude(),
             Err(error) => Err(SigningFailure::internal(error.to_string())),
         };
         self.clean_up();
-        TaskOutcome { result, found: self.tally.found }
+        TaskOutcome { result, observations: self.tally.observations }
     }
 
-    async fn work(&mut self) -> Result<(), Error> {
+    /// Handles events until the signature is complete or no call is open.
+    async fn sign(&mut self) -> Result<(), Error> {
         let key = &self.job.key.package;
         let tweak = match self.task.tweak {
             transaction::Tweak::None if key.purpose() == Purpose::Bip340 => Tweak::PlainBip340,
@@ -157,45 +164,49 @@ impl<'a> Run<'a> {
         let request =
             SigningRequest::new(key.purpose(), self.task.message.clone(), tweak)?.with_path(path);
         let mut robust = Coordinator::new(key.clone(), request)?;
-        let threshold = usize::from(key.params().threshold());
-        let first: Vec<u16> = self.order.iter().copied().take(threshold).collect();
-        for index in first {
+
+        let best: Vec<u16> = self.ranked.iter().copied().take(self.job.key.threshold()).collect();
+        for index in best {
             self.offer(&mut robust, index)?;
         }
-        while self.done.is_none() && self.open > 0 {
-            let Some(events) = self.events.next().await else {
-                break;
-            };
-            self.on(&mut robust, events)?;
+
+        while self.signature.is_none()
+            && self.open_calls > 0
+            && let Some(event) = self.events.next().await
+        {
+            self.on_event(&mut robust, event)?;
         }
         Ok(())
     }
 
-    fn on(&mut self, robust: &mut Coordinator, events: RunEvent) -> Result<(), Error> {
-        match events {
-            RunEvent::CommitmentFetched { index, result } => {
-                self.open = self.open.saturating_sub(1);
-                match *result {
-                    Ok(ready) => self.give(robust, index, ready),
-                    Err(error) => self.lose(robust, index, &error),
-                }
-            }
+    /// Starts a call, which ends with an event.
+    fn start_call(&mut self, call: BoxFuture<'a, RunEvent>) {
+        self.open_calls = self.open_calls.saturating_add(1);
+        self.events.push(call);
+    }
+
+    fn on_event(&mut self, robust: &mut Coordinator, event: RunEvent) -> Result<(), Error> {
+        if !matches!(event, RunEvent::Late { .. }) {
+            self.open_calls = self.open_calls.saturating_sub(1);
+        }
+
+        match event {
+            RunEvent::CommitmentFetched { index, result } => match *result {
+                Ok(pooled) => self.on_commitment(robust, index, pooled),
+                Err(error) => self.lose_signer(robust, index, &error),
+            },
             RunEvent::Reserved { attempt, sign, evidence } => {
-                self.open = self.open.saturating_sub(1);
                 if let Some(evidence) = evidence {
                     self.call_signers(attempt, *sign, &evidence);
                 }
                 Ok(())
             }
-            RunEvent::Late { attempt } => self.late(robust, attempt),
-            RunEvent::Answer { index, attempt, result } => {
-                self.open = self.open.saturating_sub(1);
-                match *result {
-                    Ok(node_frame::Body::Share(share)) => self.share(robust, index, attempt, share),
-                    Ok(_) => self.lose(robust, index, &CallError::WrongKind),
-                    Err(error) => self.lose(robust, index, &error),
-                }
-            }
+            RunEvent::Late { attempt } => self.on_late(robust, attempt),
+            RunEvent::Answer { index, attempt, result } => match *result {
+                Ok(node_frame::Body::Share(share)) => self.on_share(robust, index, attempt, share),
+                Ok(_) => self.lose_signer(robust, index, &CallError::WrongKind),
+                Err(error) => self.lose_signer(robust, index, &error),
+            },
         }
     }
 
@@ -205,32 +216,30 @@ impl<'a> Run<'a> {
             return Ok(());
         };
         self.states.insert(index, SignerState::Offered);
-        let ready = self.signing.pools.take(&self.job.key, &link);
+
+        let pooled = self.signing.pools.take(&self.job.key, &link);
         self.signing.refill(&self.job.key, &link);
-        if let Some(ready) = ready {
-            return self.give(robust, index, ready);
+        if let Some(pooled) = pooled {
+            return self.on_commitment(robust, index, pooled);
         }
-        let (signing, key) = (Arc::clone(self.signing), Arc::clone(&self.job.key));
-        self.open = self.open.saturating_add(1);
-        self.events.push(
-            async move {
-                let result = Box::new(signing.prepare_one(&key, &link).await);
-                RunEvent::CommitmentFetched { index, result }
-            }
-            .boxed(),
-        );
+
+        let Self { signing, job, .. } = *self;
+        self.start_call(Box::pin(async move {
+            let result = Box::new(signing.fetch_one(&job.key, &link).await);
+            RunEvent::CommitmentFetched { index, result }
+        }));
         Ok(())
     }
 
-    fn give(
+    fn on_commitment(
         &mut self,
         robust: &mut Coordinator,
         index: u16,
-        ready: PooledCommitment,
+        pooled: PooledCommitment,
     ) -> Result<(), Error> {
         let party = PartyIndex::new(index)?;
-        let commitment = ready.commitment;
-        self.offered.insert(commitment.encode(), (index, ready));
+        let commitment = pooled.commitment;
+        self.offered.insert(commitment.encode(), (index, pooled));
         let actions = robust.on_commitment(party, commitment);
         self.follow(actions)
     }
@@ -246,7 +255,7 @@ impl<'a> Run<'a> {
         for action in actions {
             match action {
                 Action::Ask { attempt, package } => self.ask(attempt, *package),
-                Action::Done(signature) => self.done = Some(*signature.as_bytes()),
+                Action::Done(signature) => self.signature = Some(*signature.as_bytes()),
                 Action::Exclude { index, attempt, .. } => self.exclude(index.get(), attempt),
             }
         }
@@ -254,7 +263,7 @@ impl<'a> Run<'a> {
     }
 
     const fn on_wire(&self, attempt: Attempt) -> Attempt {
-        Attempt(self.base.wrapping_add(attempt.0))
+        Attempt(self.first_attempt.wrapping_add(attempt.0))
     }
 
     /// Starts an attempt by collecting the reservation proofs that its signers need.
@@ -268,7 +277,7 @@ impl<'a> Run<'a> {
             .keys()
             .filter_map(|index| package.commitment(*index))
             .filter_map(|commitment| self.offered.remove(&commitment.encode()))
-            .map(|(_, ready)| ready.envelope)
+            .map(|(_, pooled)| pooled.envelope)
             .collect();
 
         let sign = v1::Sign {
@@ -287,39 +296,34 @@ impl<'a> Run<'a> {
 
         let numbers: Vec<u16> = signers.iter().map(|index| self.number_of(*index)).collect();
         let Self { signing, job, .. } = *self;
-        self.open = self.open.saturating_add(1);
-        self.events.push(
-            async move {
-                let evidence = signing.collect_proofs(job, &numbers).await;
-                RunEvent::Reserved { attempt, sign: Box::new(sign), evidence }
-            }
-            .boxed(),
-        );
+        self.start_call(Box::pin(async move {
+            let evidence = signing.collect_proofs(job, &numbers).await;
+            RunEvent::Reserved { attempt, sign: Box::new(sign), evidence }
+        }));
         self.states.extend(signers.iter().map(|index| (*index, SignerState::Owing)));
         self.asked.insert(attempt, PendingAttempt { package, signers });
     }
 
+    /// Asks the signers of an attempt for their shares.
     fn call_signers(&mut self, attempt: Attempt, sign: v1::Sign, evidence: &SignerEvidence) {
         let wait_us = clock::micros_since(self.start).saturating_sub(self.timing_us("commitments"));
         evidence.record_wait(&mut self.timings_us, wait_us);
 
         let sign = v1::Sign { receipts: evidence.acknowledgements.clone(), ..sign };
-        let (deadline, policy) = (self.signing.config.answer_timeout, *self.job.approved.policy());
-        for index in self.asked.get(&attempt).into_iter().flat_map(|asked| &asked.signers) {
-            let Some(link) = self.links.get(index).cloned() else {
+        let deadline = self.signing.config.answer_timeout;
+        let policy = *self.job.approved.policy();
+        let signers = self.asked.get(&attempt).map(|asked| asked.signers.clone());
+        for index in signers.unwrap_or_default() {
+            let Some(link) = self.links.get(&index).cloned() else {
                 continue;
             };
-            self.tally.found.asked.insert(link.index());
+            self.tally.observations.asked.insert(link.index());
             let sign = v1::Sign { vouchers: evidence.proofs_for(link.index()), ..sign.clone() };
-            let (index, frame) = (*index, coordinator_frame::Body::Sign(sign));
-            self.open = self.open.saturating_add(1);
-            self.events.push(
-                async move {
-                    let result = Box::new(link.call_to_sign(frame, policy, deadline).await);
-                    RunEvent::Answer { index, attempt, result }
-                }
-                .boxed(),
-            );
+            let frame = coordinator_frame::Body::Sign(sign);
+            self.start_call(Box::pin(async move {
+                let result = Box::new(link.call_to_sign(frame, policy, deadline).await);
+                RunEvent::Answer { index, attempt, result }
+            }));
         }
 
         self.check_later(attempt, self.signing.config.late_after);
@@ -334,64 +338,82 @@ impl<'a> Run<'a> {
             .push(tokio::time::sleep(pause).map(move |()| RunEvent::Late { attempt }).boxed());
     }
 
-    fn share(
+    /// Authenticates a node's share, and accepts it or blames the node.
+    fn on_share(
         &mut self,
         robust: &mut Coordinator,
         index: u16,
         attempt: Attempt,
         share: v1::Share,
     ) -> Result<(), Error> {
-        self.next.push((index, share.next_commitments));
+        if let Some(link) = self.links.get(&index) {
+            self.next_commitments.push((Arc::clone(link), share.next_commitments));
+        }
         let Some(asked) = self.asked.get(&attempt) else {
             return Ok(());
         };
 
-        let (request, on_wire) = (self.job.id, self.on_wire(attempt));
         let roster = self.signing.links.roster();
-        match wire::open_share(roster, &asked.package, request, on_wire, &share.envelope) {
+        let opened = wire::open_share(
+            roster,
+            &asked.package,
+            self.job.id,
+            self.on_wire(attempt),
+            &share.envelope,
+        );
+        match opened {
             Ok((party, value)) if party.get() == index => {
                 self.shares.insert((attempt, index), share.envelope);
-                self.tally.gave(self.number_of(index));
-                let before = clock::micros_since(self.start);
-                match &mut self.unchecked {
-                    Some(unchecked) => {
-                        unchecked.insert(party, value);
-                        if unchecked.len() == asked.signers.len() {
-                            let signature = aggregate(&asked.package, unchecked).ok();
-                            self.done = signature.map(|signature| *signature.as_bytes());
-                            self.check_held_shares(robust)?;
-                        }
-                    }
-                    None => self.check_share(robust, party, attempt, value)?,
-                }
-
-                if self.done.is_some() {
-                    let after = clock::micros_since(self.start);
-                    let asked_us =
-                        self.timing_us("commitments").saturating_add(self.timing_us(PROOFS_TIMING));
-                    self.timings_us.insert("shares".into(), before.saturating_sub(asked_us));
-                    self.timings_us.insert("aggregate".into(), after.saturating_sub(before));
-                }
-                Ok(())
+                self.tally.record_contribution(self.number_of(index));
+                self.accept_share(robust, party, attempt, value)
             }
             Ok(_) => {
                 self.accuse(robust, index, "answered in another node's name".into(), Bytes::new())
             }
             Err(Error::Aborted(abort)) => {
-                let evidence = abort.evidence.map(|evidence| evidence.encode()).unwrap_or_default();
-                self.accuse(robust, index, abort.fault.to_string(), evidence.into())
+                self.accuse(robust, index, abort.fault.to_string(), encode_evidence(&abort))
             }
             // A node of another build is not at fault.
             Err(Error::Rejected(Rejection::VersionMismatch { got })) => {
-                self.lose(robust, index, &CallError::OtherVersion(got))
+                self.lose_signer(robust, index, &CallError::OtherVersion(got))
             }
-            Err(error) => self.accuse(
-                robust,
-                index,
-                format!("its share cannot be used: {error}"),
-                Bytes::new(),
-            ),
+            Err(error) => {
+                let fault = format!("its share cannot be used: {error}");
+                self.accuse(robust, index, fault, Bytes::new())
+            }
         }
+    }
+
+    /// Holds an authentic share back while nothing has gone wrong, and otherwise verifies it.
+    fn accept_share(
+        &mut self,
+        robust: &mut Coordinator,
+        party: PartyIndex,
+        attempt: Attempt,
+        share: SignatureShare,
+    ) -> Result<(), Error> {
+        let received_us = clock::micros_since(self.start);
+        if let Some(unchecked) = &mut self.unchecked {
+            unchecked.insert(party, share);
+            if let Some(asked) = self.asked.get(&attempt)
+                && unchecked.len() == asked.signers.len()
+            {
+                let signature = aggregate(&asked.package, unchecked).ok();
+                self.signature = signature.map(|signature| *signature.as_bytes());
+                self.check_held_shares(robust)?;
+            }
+        } else {
+            self.check_share(robust, party, attempt, share)?;
+        }
+
+        if self.signature.is_some() {
+            let signed_us = clock::micros_since(self.start);
+            let asked_us =
+                self.timing_us("commitments").saturating_add(self.timing_us(PROOFS_TIMING));
+            self.timings_us.insert("shares".into(), received_us.saturating_sub(asked_us));
+            self.timings_us.insert("aggregate".into(), signed_us.saturating_sub(received_us));
+        }
+        Ok(())
     }
 
     /// Passes a share to the robust coordinator, which verifies it.
@@ -417,9 +439,13 @@ impl<'a> Run<'a> {
 
     /// Verifies the unchecked shares, unless the signature is complete, and all later ones.
     fn check_held_shares(&mut self, robust: &mut Coordinator) -> Result<(), Error> {
-        let held = self.unchecked.take().filter(|_| self.done.is_none()).unwrap_or_default();
-        held.into_iter()
-            .try_for_each(|(party, share)| self.check_share(robust, party, Attempt(0), share))
+        let held = self.unchecked.take().unwrap_or_default();
+        if self.signature.is_none() {
+            for (party, share) in held {
+                self.check_share(robust, party, Attempt(0), share)?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether some attempt can still succeed with the nodes that owe it a share.
@@ -431,27 +457,21 @@ impl<'a> Run<'a> {
         })
     }
 
+    /// Blames a node whose share is invalid, with evidence if its envelope proves that.
     fn exclude(&mut self, index: u16, attempt: Attempt) {
         self.states.insert(index, SignerState::Out);
-        let blamed = self.asked.get(&attempt).zip(self.shares.get(&(attempt, index))).map(
-            |(asked, envelope)| {
-                let roster = self.signing.links.roster();
-                wire::convict(roster, &asked.package, self.job.id, self.on_wire(attempt), envelope)
-            },
-        );
-        let (fault, evidence) = match blamed {
-            Some(Ok(abort)) => {
-                let evidence = abort.evidence.map(|evidence| evidence.encode()).unwrap_or_default();
-                (abort.fault.to_string(), Bytes::from(evidence))
-            }
-            Some(Err(_)) | None => ("its signature share does not verify".to_owned(), Bytes::new()),
-        };
-        self.record_culprit(index, fault, evidence);
-    }
 
-    fn record_culprit(&mut self, index: u16, fault: String, evidence: Bytes) {
-        let number = self.number_of(index);
-        self.tally.record_culprit(self.signing, number, fault, evidence);
+        let roster = self.signing.links.roster();
+        let (fault, evidence) = if let Some(asked) = self.asked.get(&attempt)
+            && let Some(envelope) = self.shares.get(&(attempt, index))
+            && let Ok(abort) =
+                wire::convict(roster, &asked.package, self.job.id, self.on_wire(attempt), envelope)
+        {
+            (abort.fault.to_string(), encode_evidence(&abort))
+        } else {
+            ("its signature share does not verify".to_owned(), Bytes::new())
+        };
+        self.tally.record_culprit(self.signing, self.number_of(index), fault, evidence);
     }
 
     /// Maps an index in the key to the node's number in the cluster file.
@@ -466,12 +486,12 @@ impl<'a> Run<'a> {
         fault: String,
         evidence: Bytes,
     ) -> Result<(), Error> {
-        self.record_culprit(index, fault, evidence);
+        self.tally.record_culprit(self.signing, self.number_of(index), fault, evidence);
         self.drop_out(robust, index)
     }
 
     /// Handles a node that refused or could not be reached.
-    fn lose(
+    fn lose_signer(
         &mut self,
         robust: &mut Coordinator,
         index: u16,
@@ -480,14 +500,14 @@ impl<'a> Run<'a> {
         let Some(link) = self.links.get(&index).cloned() else {
             return Ok(());
         };
-        if matches!(error, CallError::Refused(failure, _) if failure.code() == FailureCode::Stale) {
+        if error.is_refusal(FailureCode::Stale) {
             self.signing.pools.clear(&self.job.key, &link);
         }
-        if matches!(error, CallError::Refused(failure, _) if failure.code() == FailureCode::NeedCertificate)
-        {
+        if error.is_refusal(FailureCode::NeedCertificate) {
             self.signing.record_missing_certificate(link.index(), &self.job.key);
         }
-        self.tally.lost(&link, error);
+
+        self.tally.record_failure(&link, error);
         log::info!(request = %self.job.id, node = link.index(), %error, "no share from this node");
         self.drop_out(robust, index)
     }
@@ -500,7 +520,8 @@ impl<'a> Run<'a> {
         self.offer_free_nodes(robust)
     }
 
-    fn late(&mut self, robust: &mut Coordinator, attempt: Attempt) -> Result<(), Error> {
+    /// Replaces the signers of an attempt that are late, as opposed to those whose links are busy.
+    fn on_late(&mut self, robust: &mut Coordinator, attempt: Attempt) -> Result<(), Error> {
         self.check_held_shares(robust)?;
         let Some(asked) = self.asked.get(&attempt) else {
             return Ok(());
@@ -510,7 +531,7 @@ impl<'a> Run<'a> {
         // A node can keep a long queue by answering every batch just in time.
         let is_overdue = self.start.elapsed() >= self.signing.config.answer_timeout;
         let is_late = |link: &Arc<Link>| is_overdue || link.is_late(late_after);
-        let (owing, queued): (Vec<u16>, Vec<u16>) = asked
+        let (late, queued): (Vec<u16>, Vec<u16>) = asked
             .signers
             .iter()
             .filter(|index| self.states.get(index) == Some(&SignerState::Owing))
@@ -519,35 +540,32 @@ impl<'a> Run<'a> {
         // Asking more signers because the links are busy would only add to the load.
         if !queued.is_empty() {
             self.check_later(attempt, late_after.div_f32(4.0));
-        } else if owing.len() > 1 {
+        } else if late.len() > 1 {
             // One of them may answer, and is then needed to replace another.
             self.check_later(attempt, late_after);
         }
 
-        for index in &owing {
+        for index in &late {
             if let Some(link) = self.links.get(index) {
                 link.deprioritise(LATE_MS);
             }
             let actions = robust.on_silence(PartyIndex::new(*index)?);
             self.follow(actions)?;
         }
-        if owing.is_empty() { Ok(()) } else { self.offer_free_nodes(robust) }
+        if late.is_empty() { Ok(()) } else { self.offer_free_nodes(robust) }
     }
 
     /// Offers every free node to the robust coordinator: those not asked yet, and those that have
     /// answered.
     fn offer_free_nodes(&mut self, robust: &mut Coordinator) -> Result<(), Error> {
-        if self.done.is_some() {
+        if self.signature.is_some() {
             return Ok(());
         }
-        let free: Vec<u16> = self
-            .order
-            .iter()
-            .copied()
-            .filter(|index| {
-                matches!(self.states.get(index), Some(SignerState::Spare | SignerState::Answered))
-            })
-            .collect();
+
+        let mut free = self.ranked.clone();
+        free.retain(|index| {
+            matches!(self.states.get(index), Some(SignerState::Spare | SignerState::Answered))
+        });
         for index in free {
             self.offer(robust, index)?;
         }
@@ -555,9 +573,10 @@ impl<'a> Run<'a> {
     }
 
     fn conclude(&mut self) -> Result<TaskSigned, SigningFailure> {
-        let Some(signature) = self.done else {
+        let Some(signature) = self.signature else {
             return Err(self.tally.conclude(self.job.key.package.params()));
         };
+
         let complete = self.asked.iter().rev().find(|(attempt, asked)| {
             asked.signers.iter().all(|index| self.shares.contains_key(&(**attempt, *index)))
         });
@@ -573,19 +592,17 @@ impl<'a> Run<'a> {
 
     /// Returns unused commitments to the pools, and verifies new ones in the background.
     fn clean_up(&mut self) {
-        for (index, ready) in core::mem::take(&mut self.offered).into_values() {
+        for (index, pooled) in core::mem::take(&mut self.offered).into_values() {
             if let Some(link) = self.links.get(&index) {
-                self.signing.pools.restore(&self.job.key, link, ready);
+                self.signing.pools.restore(&self.job.key, link, pooled);
             }
         }
-        let next = core::mem::take(&mut self.next).into_iter();
-        let next = next.filter_map(|(index, envelopes)| {
-            Some((Arc::clone(self.links.get(&index)?), envelopes))
-        });
-        let next: Vec<_> = next.collect();
-        let (signing, key) = (Arc::clone(self.signing), Arc::clone(&self.job.key));
+
+        let next_commitments = core::mem::take(&mut self.next_commitments);
+        let signing = Arc::clone(self.signing);
+        let key = Arc::clone(&self.job.key);
         self.signing.tasks.spawn(async move {
-            for (link, envelopes) in next {
+            for (link, envelopes) in next_commitments {
                 signing.pool_commitments(&key, &link, envelopes).await;
                 signing.refill(&key, &link);
             }

@@ -1,11 +1,11 @@
 //! Prefetched nonce commitments, per key and node, for keys that are in use.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, VecDeque},
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use prost::bytes::Bytes;
 use quorate_core::{
     frost::{Commitment, wire},
@@ -37,6 +37,19 @@ pub(super) struct PooledCommitment {
     received: Instant,
 }
 
+impl PooledCommitment {
+    /// Verifies that an envelope is signed by this node, for this key, under the node's current
+    /// boot id.
+    pub(super) fn open(roster: &Roster, key: &Key, link: &Link, envelope: Bytes) -> Option<Self> {
+        let published = wire::open_commitment(roster, &key.package, &envelope).ok()?;
+        if published.node != link.node() || published.boot_id != *link.boot_id() {
+            return None;
+        }
+        Some(Self { commitment: published.commitment, envelope, received: Instant::now() })
+    }
+}
+
+/// One node's commitments for one key, oldest first.
 #[derive(Debug, Default)]
 struct Pool {
     boot_id: [u8; 16],
@@ -66,27 +79,19 @@ pub(super) struct Pools {
 }
 
 impl Pools {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<(KeyId, u16), Pool>> {
-        self.all.lock()
-    }
-
     /// Marks a key as in use.
     pub(super) fn want(&self, key: &Key) {
-        let wanted = self.wanted.lock();
-        let mut wanted = wanted;
-        wanted.insert(key.id(), Instant::now());
+        self.wanted.lock().insert(key.id(), Instant::now());
     }
 
     /// Returns whether a key was needed recently.
     fn is_wanted(&self, key: &Key) -> bool {
-        let wanted = self.wanted.lock();
-        let wanted = wanted;
-        let last = wanted.get(&key.id());
-        last.is_some_and(|last| last.elapsed() < IN_USE)
+        self.wanted.lock().get(&key.id()).is_some_and(|last| last.elapsed() < IN_USE)
     }
 
+    /// Applies `work` to a pool, after dropping the commitments that the node no longer accepts.
     fn with<T>(&self, key: &Key, link: &Link, work: impl FnOnce(&mut Pool) -> T) -> T {
-        let mut pools = self.lock();
+        let mut pools = self.all.lock();
         let pool = pools.entry((key.id(), link.index())).or_default();
         let sharing = Some(key.sharing());
         if pool.boot_id != *link.boot_id() || pool.sharing != sharing {
@@ -118,7 +123,7 @@ impl Pools {
     }
 
     /// Returns the number of commitments to fetch, if the key is in use, the pool is low and no
-    /// fetch is running. The caller must call [`Pools::filled`] afterwards.
+    /// fetch is running. The caller must call [`Pools::end_fill`] afterwards.
     pub(super) fn begin_fill(
         &self,
         key: &Key,
@@ -139,7 +144,7 @@ impl Pools {
     }
 
     /// Ends what [`Pools::begin_fill`] began.
-    pub(super) fn filled(&self, key: &Key, link: &Link) {
+    pub(super) fn end_fill(&self, key: &Key, link: &Link) {
         self.with(key, link, |pool| pool.filling = false);
     }
 
@@ -151,23 +156,6 @@ impl Pools {
             }
         });
     }
-}
-
-/// Verifies that an envelope is signed by this node, for this key, under the node's current boot
-/// id.
-pub(super) fn open(
-    roster: &Roster,
-    key: &Key,
-    link: &Link,
-    envelope: Bytes,
-) -> Option<PooledCommitment> {
-    let published = wire::open_commitment(roster, &key.package, &envelope).ok()?;
-    let own = published.node == link.node() && published.boot_id == *link.boot_id();
-    own.then_some(PooledCommitment {
-        commitment: published.commitment,
-        envelope,
-        received: Instant::now(),
-    })
 }
 
 #[cfg(test)]

@@ -11,7 +11,10 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{log, store::bookings::Plan};
-use quorate_policy::quota_share::QuotaShare;
+use quorate_policy::{
+    limit_counter::{CountedQuantity, LimitCounter},
+    quota_share::QuotaShare,
+};
 use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     link::{FirstSeenAcknowledgement, ReservationProof},
@@ -36,10 +39,6 @@ const MAX_PROOF_SKEW_MS: u64 = 4 * 60_000;
 
 /// The name of the wait for proofs among a signature's timings.
 pub(super) const PROOFS_TIMING: &str = "vouchers";
-
-fn is_early(error: &CallError) -> bool {
-    matches!(error, CallError::Refused(failure, _) if failure.code() == FailureCode::NotYet)
-}
 
 /// The answers of a plan's holders. Each is asked at most once, whichever signatures need its proof.
 #[derive(Debug)]
@@ -85,11 +84,11 @@ fn parts_of(plan: &Plan, node: u16) -> Vec<v1::Part> {
 }
 
 /// Converts a limit counter to its wire type.
-pub(crate) fn counter_to_wire(meter: &quorate_policy::limit_counter::LimitCounter) -> v1::Meter {
+pub(crate) fn counter_to_wire(counter: &LimitCounter) -> v1::Meter {
     v1::Meter {
-        scope: meter.scope().to_owned(),
-        window_ms: meter.window().as_ms(),
-        requests: meter.counted() == quorate_policy::limit_counter::CountedQuantity::Requests,
+        scope: counter.scope().to_owned(),
+        window_ms: counter.window().as_ms(),
+        requests: counter.counted() == CountedQuantity::Requests,
     }
 }
 
@@ -153,11 +152,11 @@ impl Signing {
         }
 
         // A proof states everything that its node has reserved for the request, also in earlier runs.
-        let mut found = self.observe_proofs(job);
+        let mut observations = self.observe_proofs(job);
         if proofs.iter().flatten().all(|proof| proof.parts.is_empty()) {
-            found.refused = job.plan.holders();
+            observations.refused = job.plan.holders();
         }
-        Err(found)
+        Err(observations)
     }
 
     /// Returns the observations about the holders that were asked for a proof.
@@ -167,17 +166,18 @@ impl Signing {
         for (&node, answer) in &job.proofs.0 {
             match (answer.get(), self.links.get(node)) {
                 (None, _) => {}
-                (Some(Ok(_)), _) => tally.gave(node),
-                (Some(Err(error)), Some(link)) => tally.lost(&link, error),
+                (Some(Ok(_)), _) => tally.record_contribution(node),
+                (Some(Err(error)), Some(link)) => tally.record_failure(&link, error),
                 (Some(Err(error)), None) => {
                     disconnected
                         .insert(node, Failure::new(FailureCode::TimedOut, error.to_string()));
                 }
             }
         }
-        let (found, mut unproven) = tally.into_parts();
+
+        let Tally { observations, refusals: mut unproven } = tally;
         unproven.append(&mut disconnected);
-        Observations { unproven, ..found }
+        Observations { unproven, ..observations }
     }
 
     /// Asks one node to reserve its shares of a plan, and returns its answer if that has a valid proof.
@@ -207,8 +207,7 @@ impl Signing {
             Err(error) => error,
         };
         log::info!(request = %job.id, node, %error, "no valid reservation proof from this node");
-        if matches!(&error, CallError::Refused(failure, _) if failure.code() == FailureCode::NeedCertificate)
-        {
+        if error.is_refusal(FailureCode::NeedCertificate) {
             self.record_missing_certificate(node, &job.key);
         }
         Err(error)
@@ -231,7 +230,7 @@ impl Signing {
                 Ok(node_frame::Body::Receipt(acknowledgement)) => return Ok(acknowledgement),
                 Ok(_) => return Err(CallError::WrongKind),
                 Err(error) => match pauses.next() {
-                    Some(pause_ms) if is_early(&error) => {
+                    Some(pause_ms) if error.is_refusal(FailureCode::NotYet) => {
                         tokio::time::sleep(Duration::from_millis(pause_ms)).await;
                     }
                     _ => return Err(error),
@@ -253,12 +252,14 @@ impl Signing {
         });
 
         let divisions = &plan.divisions;
-        let mut bounding =
-            divisions.iter().filter(|it| !job.approved.counted().contains_key(&it.meter));
+        let mut bounding = divisions
+            .iter()
+            .filter(|division| !job.approved.counted().contains_key(&division.meter));
         let covers = bounding.all(|division| {
             let asked = division.parts.get(&link.index()).copied();
             asked.unwrap_or(QuotaShare::ZERO) <= proof.part(&division.meter.digest())
         });
+
         proof.intent == *job.id.as_bytes()
             && proof.node_id == *link.node().as_bytes()
             && proof.key_id == *job.key.package.key_id().as_bytes()
@@ -277,8 +278,10 @@ impl Signing {
             let state =
                 status.keys.iter().find(|state| state.key_id.as_ref() == key_id.as_bytes())?;
             let signature = state.confirmation.clone();
-            (!signature.is_empty())
-                .then(|| v1::Confirmation { node: link.index().into(), signature })
+            if signature.is_empty() {
+                return None;
+            }
+            Some(v1::Confirmation { node: link.index().into(), signature })
         });
         v1::KeyRecord {
             name: key.row.name.clone(),

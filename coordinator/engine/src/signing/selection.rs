@@ -1,8 +1,7 @@
-//! Signer selection: ranks the members of a key by their past behaviour, quota and
-//! latency.
+//! Signer selection: ranks the members of a key by their past behaviour, quota and latency.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
 };
 
@@ -16,6 +15,18 @@ use crate::{clock, division::Nodes, keys::Key, links::Link};
 /// microseconds.
 const FAR_US: u64 = 100_000;
 
+/// The reasons to ask a node later than others, most important first. The lowest rank signs.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_blamed: bool,
+    dissents: bool,
+    is_deprioritised: bool,
+    lacks_quota_share: bool,
+    is_far: bool,
+    calls_in_flight: usize,
+    rotated_position: usize,
+}
+
 impl Signing {
     /// Returns whether a node is connected and not silent.
     pub(crate) fn is_available(&self, index: u16) -> bool {
@@ -24,27 +35,30 @@ impl Signing {
 
     /// Returns the connected members of a key that are neither drained nor silent.
     pub(super) fn members(&self, key: &Key) -> Vec<Arc<Link>> {
-        let links = key.package.nodes().values();
-        let links = links.filter_map(|node| self.links.by_node(node));
-        let links = links.filter(|link| !link.is_silent(self.config.answer_timeout));
-        links.filter(|link| !self.is_drained(link.index())).collect()
+        let mut links = self.links.connected_members(&key.package);
+        links.retain(|link| {
+            !link.is_silent(self.config.answer_timeout) && !self.is_drained(link.index())
+        });
+        links
     }
 
     /// Returns whether enough members of a key can be asked to sign.
     pub(crate) fn has_quorum(&self, key: &Key) -> bool {
-        self.members(key).len() >= usize::from(key.package.params().threshold())
+        self.members(key).len() >= key.threshold()
     }
 
     /// Returns whether enough of these holders of a key can sign together. Disputes concern only
     /// ECDSA.
     pub(crate) fn has_signer_set(&self, key: &Key, holders: &[u16]) -> bool {
-        let size = usize::from(key.package.params().threshold());
-        if holders.len() < size || key.package.purpose() != Purpose::Ecdsa {
-            return holders.len() >= size;
+        if holders.len() < key.threshold() {
+            return false;
         }
-        let links = self.links.all().into_iter();
-        let links = links.map(|link| (link.index(), link)).collect();
-        self.disputes.exclusions(&links).pick(holders, size).is_some()
+        if key.package.purpose() != Purpose::Ecdsa {
+            return true;
+        }
+
+        let links = self.links.all().into_iter().map(|link| (link.index(), link)).collect();
+        self.disputes.exclusions(&links).pick(holders, key.threshold()).is_some()
     }
 
     /// Returns the state of the quota holders and of a key's members. Without a key it is that for a
@@ -69,18 +83,17 @@ impl Signing {
         let (silent, offline): (_, BTreeSet<u16>) =
             missing.partition(|node| connected.contains(node));
 
+        let mut restarting = offline.clone();
+        restarting.retain(|node| self.links.may_be_restarting(*node));
+
         let threshold = key.map_or(0, |key| key.package.params().threshold());
         Nodes {
             quota_holders,
             up,
-            restarting: offline
-                .iter()
-                .copied()
-                .filter(|node| self.links.may_be_restarting(*node))
-                .collect(),
+            restarting,
             offline,
             silent,
-            highest: threshold.max(cluster_threshold),
+            threshold: threshold.max(cluster_threshold),
             ..Nodes::default()
         }
     }
@@ -92,29 +105,25 @@ impl Signing {
         let mut links = self.members(&job.key);
         links.retain(|link| !job.alarmed.contains(&link.index()));
         let far_us = far_us(&links);
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let rotation = self.rotation.fetch_add(1, Ordering::Relaxed);
 
-        let mut ranked: Vec<_> = links
-            .into_iter()
-            .enumerate()
-            .map(|(position, link)| {
-                let place =
-                    position.wrapping_add(turn).checked_rem(members.len()).unwrap_or_default();
-                let rank = (
-                    self.is_blamed(link.index()),
-                    self.dissenters.contains(&link),
-                    link.is_deprioritised(),
-                    !job.plan.reserves_everywhere(link.index()),
-                    link.rtt_us() > far_us,
-                    link.in_flight(),
-                    place,
-                );
-                (rank, link)
-            })
-            .collect();
-
-        ranked.sort_by_key(|(rank, _)| *rank);
-        ranked.into_iter().map(|(_, link)| link).collect()
+        let mut ranked = BTreeMap::new();
+        for (position, link) in links.into_iter().enumerate() {
+            let rank = Rank {
+                is_blamed: self.is_blamed(link.index()),
+                dissents: self.dissenters.contains(&link),
+                is_deprioritised: link.is_deprioritised(),
+                lacks_quota_share: !job.plan.reserves_everywhere(link.index()),
+                is_far: link.rtt_us() > far_us,
+                calls_in_flight: link.in_flight(),
+                rotated_position: position
+                    .wrapping_add(rotation)
+                    .checked_rem(members.len())
+                    .unwrap_or_default(),
+            };
+            ranked.insert((rank, position), link);
+        }
+        ranked.into_values().collect()
     }
 
     pub(super) fn is_blamed(&self, index: u16) -> bool {

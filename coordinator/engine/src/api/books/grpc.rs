@@ -14,8 +14,8 @@ use quorate_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{ListedRow, RowFilter, WalletTotal, malformed};
-use crate::api::Api;
+use super::{ListedRow, RowFilter, WalletTotal};
+use crate::api::{Api, malformed, non_empty};
 
 /// The rows of one answer. At 16 payments a row and 500 bytes a payment, it stays below 4 MiB.
 const PAYMENT_ROWS: u32 = 400;
@@ -74,9 +74,12 @@ impl Books for Api {
     ) -> Result<Response<SignedPages>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let PagesQuery { after, limit } = request.into_inner();
-        let after = (!after.is_empty()).then(|| <[u8; 32]>::try_from(after.as_ref())).transpose();
-        let after = after.map_err(|_| malformed("invalid page hash", "send 32 bytes, or none"))?;
-        Ok(Response::new(calls.book_pages(after.map(PageHash::from), limit).await?))
+        let after = match <[u8; 32]>::try_from(after.as_ref()) {
+            Ok(hash) => Some(PageHash::from(hash)),
+            Err(_) if after.is_empty() => None,
+            Err(_) => return Err(malformed("invalid page hash", "send 32 bytes, or none").into()),
+        };
+        Ok(Response::new(calls.book_pages(after, limit).await?))
     }
 
     async fn list_address_balances(
@@ -92,9 +95,10 @@ impl Books for Api {
         request: Request<WalletTotalsQuery>,
     ) -> Result<Response<WalletTotals>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let (policy, wallet) = (calls.active_policy()?, request.into_inner().wallet);
+        let policy = calls.active_policy()?;
+        let wallet = request.into_inner().wallet;
         let last_watched_index = calls.last_watched_index(&wallet).await?;
-        let totals = calls.wallet_totals((!wallet.is_empty()).then_some(wallet)).await?;
+        let totals = calls.wallet_totals(non_empty(wallet)).await?;
         let totals = totals.into_iter().map(|total| show_total(policy.document(), total));
         Ok(Response::new(WalletTotals { totals: totals.collect(), last_watched_index }))
     }
@@ -113,8 +117,7 @@ impl Books for Api {
             ..RowFilter::default()
         };
 
-        let list =
-            calls.book_rows(filter, (!page.is_empty()).then_some(page), PAYMENT_ROWS).await?;
+        let list = calls.book_rows(filter, non_empty(page), PAYMENT_ROWS).await?;
         let payments = list.rows.into_iter().flat_map(show_payments).collect();
         Ok(Response::new(RowPayments { payments, next_page: list.next.unwrap_or_default() }))
     }

@@ -16,8 +16,12 @@ use quorate_proto::{
     v1::{Failure, FailureCode, SignedPage},
 };
 
-use super::{malformed, read_selector};
-use crate::{api::Calls, clock, config::is_book_id};
+use super::read_selector;
+use crate::{
+    api::{Calls, malformed},
+    clock,
+    config::is_book_id,
+};
 
 const FORMAT_HINT: &str = "see docs/reference/books.md for the format";
 /// The longest counterparty, block hash or mark, in bytes.
@@ -36,20 +40,30 @@ impl Calls {
         if pages.is_empty() {
             return self.books_status().await;
         }
-        let (policy, now_ms) = (self.active_policy()?, clock::now_ms());
+
+        let policy = self.active_policy()?;
+        let now_ms = clock::now_ms();
         // A full call has a thousand signatures, or thousands of addresses.
         let verified =
             tokio::task::spawn_blocking(move || verify(policy.document(), pages, now_ms));
         let pages = verified.await.map_err(|_| {
             Failure::new(FailureCode::Internal, "verifying the pages failed; send them again")
         })??;
-        let sent = pages.first().map(|it| (it.page.watcher.clone(), it.page.book.clone()));
+
+        let (watcher, book) = pages
+            .first()
+            .map(|first| (first.page.watcher.clone(), first.page.book.clone()))
+            .unwrap_or_default();
         let stored = self.books().append_pages(pages, self.api.config().books.clone(), now_ms);
-        stored.await.map_err(from_store)?.map_err(|it| refusal(it, &sent.unwrap_or_default()))
+        stored
+            .await
+            .map_err(from_store)?
+            .map_err(|refusal| explain_refusal(refusal, &watcher, &book))
     }
 }
 
-fn refusal(refusal: PageRefusal, (watcher, book): &(String, String)) -> Failure {
+/// Explains why the store has refused the pages of this watcher and book.
+fn explain_refusal(refusal: PageRefusal, watcher: &str, book: &str) -> Failure {
     let conflict = |message: String| Failure::new(FailureCode::Conflict, message);
     match refusal {
         PageRefusal::OtherWatcher(kept) => {
@@ -85,6 +99,7 @@ fn verify(
         let message = format!("the pages have more than {MAX_BATCH_BYTES} bytes");
         return Err(malformed(message, "send fewer pages in one call"));
     }
+
     let mut verified: Vec<VerifiedPage> = Vec::with_capacity(pages.len());
     for signed in pages {
         let next = verify_page(document, signed, now_ms)?;
@@ -108,9 +123,10 @@ fn verify_page(
     signed: SignedPage,
     now_ms: u64,
 ) -> Result<VerifiedPage, Failure> {
-    let page =
-        BooksPage::decode(&signed.page).map_err(|it| malformed(it.to_string(), FORMAT_HINT))?;
-    let (hash, number) = (PageHash::of(&signed.page), page.number);
+    let page = BooksPage::decode(&signed.page)
+        .map_err(|error| malformed(error.to_string(), FORMAT_HINT))?;
+    let hash = PageHash::of(&signed.page);
+    let number = page.number;
 
     let key = document.guardian_key(&page.watcher);
     let is_signed = key.is_some_and(|key| hash.is_signed_by(&signed.signature, &key));
@@ -131,17 +147,18 @@ fn verify_page(
     if let Some(field) = invalid_page_field(&page, &signed.page) {
         return Err(invalid(field.to_owned()));
     }
-    for (place, row) in page.rows.iter().enumerate() {
+    for (position, row) in page.rows.iter().enumerate() {
         if let Some(field) = invalid_row_field(row) {
-            return Err(invalid(format!("{field} of row {place}")));
+            return Err(invalid(format!("{field} of row {position}")));
         }
     }
 
     Ok(VerifiedPage { page, hash, signed })
 }
 
+/// Returns the name of the first field that is not valid.
 fn first_invalid<const N: usize>(fields: [(&'static str, bool); N]) -> Option<&'static str> {
-    fields.into_iter().find_map(|(name, is_valid)| (!is_valid).then_some(name))
+    fields.into_iter().find(|(_, is_valid)| !is_valid).map(|(name, _)| name)
 }
 
 fn is_word(text: &str) -> bool {
@@ -158,7 +175,9 @@ fn is_storable(number: u64) -> bool {
 }
 
 fn invalid_page_field(page: &BooksPage, bytes: &[u8]) -> Option<&'static str> {
-    let is_valid = |it: &ChainProgress| Chain::parse(&it.chain).is_ok() && is_word(&it.block_hash);
+    let is_valid = |progress: &ChainProgress| {
+        Chain::parse(&progress.chain).is_ok() && is_word(&progress.block_hash)
+    };
     first_invalid([
         // The parser skips unknown fields without checking their encoding.
         ("UTF-8", str::from_utf8(bytes).is_ok()),
@@ -176,7 +195,7 @@ fn invalid_row_field(row: &Row) -> Option<&'static str> {
         ("block", is_storable(row.block)),
         ("time_ms", is_storable(row.time_ms)),
         ("wallet", read_selector(&row.wallet).is_ok()),
-        ("address", Address::parse(&row.address).is_ok_and(|it| it.is_on(chain))),
+        ("address", Address::parse(&row.address).is_ok_and(|address| address.is_on(chain))),
         ("asset", Asset::parse(&row.asset).is_ok()),
         ("transaction_hash", row.transaction_hash.as_deref().is_none_or(is_transaction_hash)),
         ("request_id", row.request_id.as_deref().is_none_or(is_id)),

@@ -25,8 +25,11 @@ use quorate_proto::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{MAX_DRAFT_FIELD, malformed, relayers::served_wallets, status::Audience};
-use crate::{api::Calls, clock, intake};
+use super::{MAX_DRAFT_FIELD, relayers::served_wallets, status::Audience};
+use crate::{
+    api::{Calls, malformed},
+    clock, intake,
+};
 
 /// The time for which callers wait for a quote, from the first request for it. Later callers do not
 /// wait, so a relayer that is down or makes no quotes delays few of them.

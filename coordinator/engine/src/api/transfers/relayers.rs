@@ -18,9 +18,9 @@ use quorate_proto::{
 };
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{is_printable, malformed, read_cursor, status::Audience, write_cursor};
+use super::{is_printable, read_cursor, status::Audience, write_cursor};
 use crate::{
-    api::{Calls, LIST_BYTES},
+    api::{Calls, LIST_BYTES, malformed},
     engine::{Poll, RelayerInstance},
 };
 

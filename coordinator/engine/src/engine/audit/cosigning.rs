@@ -4,12 +4,12 @@
 //! The coordinator only relays signed texts. The state kept here is a cache that saves calls; a
 //! witness that holds a different checkpoint reports it.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use quorate_audit::{Checkpoint, Cosignature, Offer, Party};
 use quorate_proto::v1::{self, WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
 
@@ -49,12 +49,16 @@ struct LogState {
 pub(super) struct Rounds {
     /// Locked during a round. Holds the start time of the last round that had all logs published
     /// first.
-    fresh: tokio::sync::Mutex<Option<Instant>>,
+    last_full_round: tokio::sync::Mutex<Option<Instant>>,
     logs: Mutex<BTreeMap<u16, LogState>>,
 }
 
-/// An offer for a witness, with the party number of the log's owner.
-type Offered = (u16, Offer);
+/// An offer for a witness.
+struct Offered {
+    /// The party number of the log's owner.
+    log: u16,
+    offer: Offer,
+}
 
 fn party(number: u16) -> Party {
     match number {
@@ -64,49 +68,49 @@ fn party(number: u16) -> Party {
 }
 
 impl Rounds {
-    fn logs(&self) -> MutexGuard<'_, BTreeMap<u16, LogState>> {
-        self.logs.lock()
-    }
+    /// Records a party's latest checkpoint, and returns whether it is valid. One of another party's
+    /// log is not: a node must not impersonate anyone, least of all a coordinator, whose key is not
+    /// in the cluster file.
+    fn record_checkpoint(&self, number: u16, text: &str) -> bool {
+        let checkpoint = match text.parse::<Checkpoint>() {
+            Ok(checkpoint) if checkpoint.origin().party() == party(number) => checkpoint,
+            _ => return false,
+        };
 
-    /// Records a party's latest checkpoint. Rejects a checkpoint of another party's log: a node
-    /// must not impersonate anyone, least of all a coordinator, whose key is not in the cluster
-    /// file.
-    fn record_checkpoint(&self, number: u16, text: &str) -> Option<()> {
-        let checkpoint: Checkpoint = text.parse().ok()?;
-        if checkpoint.origin().party() != party(number) {
-            return None;
-        }
-        let mut logs = self.logs();
-        let before = logs.remove(&number);
-        let before = before.filter(|known| known.checkpoint.origin() == checkpoint.origin());
-        let witnesses = before.map(|known| known.witnesses).unwrap_or_default();
+        let mut logs = self.logs.lock();
+        let witnesses = match logs.remove(&number) {
+            Some(known) if known.checkpoint.origin() == checkpoint.origin() => known.witnesses,
+            _ => BTreeMap::new(),
+        };
         logs.insert(number, LogState { checkpoint, witnesses });
-        Some(())
+        true
     }
 
     /// Returns the witnesses that have not seen a log's latest checkpoint, each with the one it
     /// holds.
     fn due(&self, log: u16, present: &[u16]) -> Vec<(u16, String)> {
-        let logs = self.logs();
+        let logs = self.logs.lock();
         let Some(known) = logs.get(&log) else {
             return Vec::new();
         };
         let others = present.iter().filter(|witness| **witness != log);
         let due = others.filter_map(|witness| match known.witnesses.get(witness) {
-            Some(word) if word.settled.as_ref() == Some(known.checkpoint.root()) => None,
-            word => Some((*witness, word.map(|it| it.held.clone()).unwrap_or_default())),
+            Some(state) if state.settled.as_ref() == Some(known.checkpoint.root()) => None,
+            Some(state) => Some((*witness, state.held.clone())),
+            None => Some((*witness, String::new())),
         });
         due.collect()
     }
 
+    /// Parses an offer, which must be for the log of the party that made it.
     fn offer(&self, log: u16, text: &str) -> Option<Offer> {
         let offer: Offer = text.parse().ok()?;
-        let is_own = self.logs().get(&log)?.checkpoint.origin() == offer.checkpoint().origin();
+        let is_own = self.logs.lock().get(&log)?.checkpoint.origin() == offer.checkpoint().origin();
         is_own.then_some(offer)
     }
 
     fn update_witness(&self, log: u16, witness: u16, change: impl FnOnce(&mut WitnessState)) {
-        if let Some(known) = self.logs().get_mut(&log) {
+        if let Some(known) = self.logs.lock().get_mut(&log) {
             change(known.witnesses.entry(witness).or_default());
         }
     }
@@ -115,46 +119,49 @@ impl Rounds {
     fn record_verdict(
         &self,
         witness: u16,
-        (log, offer): &Offered,
+        Offered { log, offer }: &Offered,
         verdict: &WitnessVerdict,
     ) -> Option<Cosignature> {
-        let (checkpoint, refusal) = (offer.checkpoint(), verdict.refusal());
+        let checkpoint = offer.checkpoint();
+        let refusal = verdict.refusal();
         let cosignature = verdict.cosignature.parse::<Cosignature>().ok();
-        let cosignature = cosignature.filter(|it| {
-            it.witness() == party(witness) && it.checkpoint().root() == checkpoint.root()
+        let cosignature = cosignature.filter(|cosignature| {
+            cosignature.witness() == party(witness)
+                && cosignature.checkpoint().root() == checkpoint.root()
         });
         // A coordinator's cosignature is not passed on, because nobody could authenticate it.
-        let passed_on = cosignature.clone().filter(|_| witness != COORDINATOR);
+        let passed_on = if witness == COORDINATOR { None } else { cosignature.clone() };
 
-        self.update_witness(*log, witness, |word| {
-            word.refusal = refusal;
+        self.update_witness(*log, witness, |state| {
+            state.refusal = refusal;
             match refusal {
                 WitnessRefusal::Stale => {
                     let held = verdict.held.parse::<Checkpoint>();
-                    word.held = held.map(|held| held.to_string()).unwrap_or_default();
+                    state.held = held.map(|held| held.to_string()).unwrap_or_default();
                 }
                 WitnessRefusal::Fork | WitnessRefusal::Shrunk => {
-                    word.settled = Some(*checkpoint.root());
+                    state.settled = Some(*checkpoint.root());
                 }
                 _ if cosignature.is_some() => {
-                    word.held = checkpoint.to_string();
-                    word.settled = (witness == COORDINATOR).then(|| *checkpoint.root());
-                    word.cosignature = cosignature;
+                    state.held = checkpoint.to_string();
+                    state.settled =
+                        if witness == COORDINATOR { Some(*checkpoint.root()) } else { None };
+                    state.cosignature = cosignature;
                 }
-                _ => word.refusal = WitnessRefusal::Other,
+                _ => state.refusal = WitnessRefusal::Other,
             }
         });
         passed_on
     }
 
     fn list(&self) -> Vec<v1::LogInfo> {
-        let witness = |(node, word): (&u16, &WitnessState)| {
-            let cosignature = word.cosignature.as_ref();
+        let witness = |(node, state): (&u16, &WitnessState)| {
+            let cosignature = state.cosignature.as_ref();
             v1::LogWitness {
                 node: (*node).into(),
-                size: cosignature.map_or(0, |it| it.checkpoint().size()),
+                size: cosignature.map_or(0, |cosignature| cosignature.checkpoint().size()),
                 cosignature: cosignature.map(ToString::to_string).unwrap_or_default(),
-                refusal: word.refusal.into(),
+                refusal: state.refusal.into(),
             }
         };
         let log = |(node, known): (&u16, &LogState)| {
@@ -167,7 +174,7 @@ impl Rounds {
                 witnesses: nodes.map(witness).collect(),
             }
         };
-        self.logs().iter().map(log).collect()
+        self.logs.lock().iter().map(log).collect()
     }
 }
 
@@ -180,22 +187,25 @@ impl Audit {
     pub(super) async fn cosign_periodically(&self) {
         loop {
             tokio::time::sleep(ROUND_INTERVAL).await;
-            let _turn = self.rounds.fresh.lock().await;
-            self.round(false).await;
+            let _one_at_a_time = self.rounds.last_full_round.lock().await;
+            self.round(WitnessCall::default()).await;
         }
     }
 
     /// Collects cosignatures for everything appended so far. Concurrent callers share a round.
     pub(super) async fn cosign_now(&self) {
         let asked = Instant::now();
-        let mut fresh = self.rounds.fresh.lock().await;
-        if fresh.is_none_or(|begun| begun <= asked) {
-            let since = fresh.map_or(MIN_ROUND_SPACING, |begun| begun.elapsed());
-            tokio::time::sleep(MIN_ROUND_SPACING.saturating_sub(since)).await;
-            let begun = Instant::now();
-            self.round(true).await;
-            *fresh = Some(begun);
+        let mut last_start = self.rounds.last_full_round.lock().await;
+        if last_start.is_some_and(|begun| begun > asked) {
+            return;
         }
+
+        if let Some(begun) = *last_start {
+            tokio::time::sleep(MIN_ROUND_SPACING.saturating_sub(begun.elapsed())).await;
+        }
+        let begun = Instant::now();
+        self.round(WitnessCall { publish: true, ..WitnessCall::default() }).await;
+        *last_start = Some(begun);
     }
 
     /// Returns the party numbers of this coordinator and of every node that is not retired.
@@ -228,17 +238,16 @@ impl Audit {
         Some((number, answer?))
     }
 
-    async fn round(&self, publish: bool) {
-        let look = WitnessCall { publish, ..WitnessCall::default() };
-        let calls = self.parties().map(|number| (number, look.clone()));
-        let answers = self.ask_parties(calls.collect()).await;
-        let mut present: Vec<u16> = answers
-            .iter()
-            .filter_map(|(number, answer)| {
-                let looked = self.rounds.record_checkpoint(*number, &answer.checkpoint);
-                looked.map(|()| *number)
-            })
-            .collect();
+    /// Runs a round, which begins with this call for every party's checkpoint.
+    async fn round(&self, first_call: WitnessCall) {
+        let calls = self.parties().map(|number| (number, first_call.clone()));
+        let mut present = Vec::new();
+        for (number, answer) in self.ask_parties(calls.collect()).await {
+            if self.rounds.record_checkpoint(number, &answer.checkpoint) {
+                present.push(number);
+            }
+        }
+
         for _ in 0..PASSES {
             let offers = self.gather_offers(&mut present).await;
             if !self.exchange_cosignatures(offers, &mut present).await {
@@ -251,11 +260,10 @@ impl Audit {
     /// round.
     async fn ask_present(
         &self,
-        calls: Vec<(u16, WitnessCall)>,
+        mut calls: Vec<(u16, WitnessCall)>,
         present: &mut Vec<u16>,
     ) -> BTreeMap<u16, WitnessAnswer> {
-        let calls: Vec<_> =
-            calls.into_iter().filter(|(number, _)| present.contains(number)).collect();
+        calls.retain(|(number, _)| present.contains(number));
         let asked: Vec<u16> = calls.iter().map(|(number, _)| *number).collect();
         let answers = self.ask_parties(calls).await;
         present.retain(|number| !asked.contains(number) || answers.contains_key(number));
@@ -265,7 +273,8 @@ impl Audit {
     /// Collects the outstanding offers, by witness.
     async fn gather_offers(&self, present: &mut Vec<u16>) -> BTreeMap<u16, Vec<Offered>> {
         let rounds = &self.rounds;
-        let (mut calls, mut due) = (Vec::new(), BTreeMap::new());
+        let mut calls = Vec::new();
+        let mut due = BTreeMap::new();
         for log in present.iter() {
             let (witnesses, held): (Vec<u16>, _) = rounds.due(*log, present).into_iter().unzip();
             if !witnesses.is_empty() {
@@ -282,10 +291,10 @@ impl Audit {
             let witnesses = due.remove(&log).unwrap_or_default();
             for (witness, text) in witnesses.into_iter().zip(&answer.offers) {
                 match rounds.offer(log, text) {
-                    Some(offer) => offers.entry(witness).or_default().push((log, offer)),
+                    Some(offer) => offers.entry(witness).or_default().push(Offered { log, offer }),
                     // The checkpoint that the witness reported may be the cause, so it is asked
                     // again.
-                    None => rounds.update_witness(log, witness, |word| word.held.clear()),
+                    None => rounds.update_witness(log, witness, |state| state.held.clear()),
                 }
             }
         }
@@ -302,7 +311,7 @@ impl Audit {
         let rounds = &self.rounds;
         let calls = offers.iter().map(|(witness, offers)| {
             let call = WitnessCall {
-                offers: offers.iter().map(|(_, offer)| offer.to_string()).collect(),
+                offers: offers.iter().map(|offered| offered.offer.to_string()).collect(),
                 ..WitnessCall::default()
             };
             (*witness, call)
@@ -316,15 +325,17 @@ impl Audit {
             for (offered, verdict) in offers.iter().zip(&answer.verdicts) {
                 is_stale |= verdict.refusal() == WitnessRefusal::Stale;
                 if let Some(cosignature) = rounds.record_verdict(witness, offered, verdict) {
-                    let of_log = given.entry(offered.0).or_default();
-                    of_log.push((witness, cosignature));
+                    given.entry(offered.log).or_default().push((witness, cosignature));
                 }
             }
         }
 
         let calls = given.iter().map(|(log, given)| {
             let call = WitnessCall {
-                cosignatures: given.iter().map(|(_, it)| it.to_string()).collect(),
+                cosignatures: given
+                    .iter()
+                    .map(|(_, cosignature)| cosignature.to_string())
+                    .collect(),
                 ..WitnessCall::default()
             };
             (*log, call)
@@ -333,7 +344,7 @@ impl Audit {
         for log in self.ask_present(calls, present).await.into_keys() {
             for (witness, cosignature) in given.remove(&log).unwrap_or_default() {
                 let root = *cosignature.checkpoint().root();
-                rounds.update_witness(log, witness, |word| word.settled = Some(root));
+                rounds.update_witness(log, witness, |state| state.settled = Some(root));
             }
         }
         is_stale

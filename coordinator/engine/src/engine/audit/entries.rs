@@ -19,8 +19,8 @@ use crate::{
 };
 
 /// Maps an event name to the kind of its audit entry.
-fn kind(word: &str) -> Kind {
-    match word {
+fn kind(event: &str) -> Kind {
+    match event {
         "submit" | "receipt" | "sign" | "cancel" | "expire" | "fail" => Kind::REQUEST,
         "vote" => Kind::APPROVAL,
         "approve" | "deny" => Kind::VERDICT,
@@ -32,10 +32,34 @@ fn kind(word: &str) -> Kind {
         "retire" | "key-order" | "node-drained" | "node-resumed" => Kind::ORDER,
         "alert" | "reading-differs" | "sign-count-behind" => Kind::EVIDENCE,
         "watcher-silent" | "books-forked" | "books-replaced" => Kind::ALERT,
-        _ if word.starts_with("key-") => Kind::CEREMONY,
-        _ if word.starts_with("payment-") || word.starts_with("transfer-") => Kind::REQUEST,
+        _ if event.starts_with("key-") => Kind::CEREMONY,
+        _ if event.starts_with("payment-") || event.starts_with("transfer-") => Kind::REQUEST,
         _ => Kind::STORE,
     }
+}
+
+/// Builds the part of an entry that its row alone determines.
+fn basic_entry(row: &EventRow) -> AuditEntry {
+    let event = row.kind.as_str();
+    let mut entry = AuditEntry::new(kind(event), row.at_ms);
+    entry.details = serde_json::from_str(&row.detail).unwrap_or_default();
+    entry.request = row.request.map(|id| *id.as_bytes());
+    let actor = entry.text("person").or_else(|| entry.text("initiator"));
+    entry.actor = actor.map(str::to_owned);
+
+    let outcome = match event {
+        "deny" => Some("denied"),
+        "fail" | "key-aborted" => Some("failed"),
+        _ => None,
+    };
+    let reason = entry.text("why").or_else(|| entry.text("what"));
+    let reason = reason.map(str::to_owned);
+    entry
+        .with("event", event)
+        .with("reason", reason)
+        .with("outcome", outcome)
+        .with("trail", row.seq)
+        .with("trail_hash", short_hash(row))
 }
 
 /// Builds the entries of one batch of rows, reading each request at most once.
@@ -57,47 +81,29 @@ impl<'e> EntryBuilder<'e> {
     }
 
     pub(super) async fn entry(&mut self, row: &EventRow) -> Result<AuditEntry, StoreError> {
-        let word = row.kind.as_str();
-        let mut entry = AuditEntry::new(kind(word), row.at_ms);
-        entry.details = serde_json::from_str(&row.detail).unwrap_or_default();
-        entry.request = row.request.map(|id| *id.as_bytes());
-        let actor = entry.text("person").or_else(|| entry.text("initiator"));
-        entry.actor = actor.map(str::to_owned);
-
-        let outcome = match word {
-            "deny" => Some("denied"),
-            "fail" | "key-aborted" => Some("failed"),
-            _ => None,
-        };
-        let reason = entry.text("why").or_else(|| entry.text("what"));
-        let reason = reason.map(str::to_owned);
-        let entry = entry
-            .with("event", word)
-            .with("reason", reason)
-            .with("outcome", outcome)
-            .with("trail", row.seq)
-            .with("trail_hash", short_hash(row));
+        let event = row.kind.as_str();
+        let entry = basic_entry(row);
 
         let store = self.store;
-        Ok(match (word, row.request) {
+        Ok(match (event, row.request) {
             ("submit" | "release", Some(id)) => match self.request(id).await? {
                 Some(record) => {
-                    if word == "release" {
+                    if event == "release" {
                         self.released.remove(id);
                     }
-                    about_request(entry, word, &record)
+                    about_request(entry, event, &record)
                 }
                 None => entry,
             },
             ("deny" | "cancel" | "expire" | "fail", Some(id)) => match self.request(id).await? {
-                Some(record) if word == "deny" => {
-                    let entry = about_request(entry, word, &record);
+                Some(record) if event == "deny" => {
+                    let entry = about_request(entry, event, &record);
                     self.with_other_version(entry, &record).await?
                 }
                 Some(record) => self.with_other_version(entry, &record).await?,
                 None => entry,
             },
-            _ if word.starts_with("payment-") => {
+            _ if event.starts_with("payment-") => {
                 let transaction = entry.text("chain").zip(entry.text("transaction_hash"));
                 let url =
                     transaction.and_then(|(chain, hash)| self.config.explorer_url(chain, hash));
@@ -106,8 +112,9 @@ impl<'e> EntryBuilder<'e> {
             // The event of an address book record names its signers itself.
             ("policy", _) if entry.text("address_book").is_none() => {
                 let rows = store.policies().await?;
-                let is_it = |hash: &Bytes| entry.text("hash") == Some(hex::encode(hash).as_str());
-                let policy = rows.iter().find(|policy| is_it(&policy.hash));
+                let policy = rows
+                    .iter()
+                    .find(|policy| entry.text("hash") == Some(hex::encode(&policy.hash).as_str()));
                 let people = policy.map(|policy| people(&policy.signatures));
                 entry.with("people", people)
             }
@@ -116,7 +123,7 @@ impl<'e> EntryBuilder<'e> {
                 let mut orders = rows.iter().filter(|order| order.accepted_ms == row.at_ms);
                 // Two actions in the same millisecond cannot be told apart.
                 match (orders.next(), orders.next()) {
-                    (Some(order), None) => by(entry, people(&order.statements)),
+                    (Some(order), None) => with_signers(entry, people(&order.statements)),
                     _ => entry,
                 }
             }
@@ -163,18 +170,18 @@ impl<'e> EntryBuilder<'e> {
 
 fn people(statements: &[Bytes]) -> Vec<String> {
     let signed = statements.iter().map(|bytes| SignedStatement::decode(bytes));
-    signed.flatten().map(|one| one.person().to_owned()).collect()
+    signed.flatten().map(|signed| signed.person().to_owned()).collect()
 }
 
-fn by(mut entry: AuditEntry, people: Vec<String>) -> AuditEntry {
+fn with_signers(mut entry: AuditEntry, people: Vec<String>) -> AuditEntry {
     entry.actor = people.first().cloned();
     entry.with("people", people)
 }
 
-fn about_request(entry: AuditEntry, word: &str, record: &Record) -> AuditEntry {
+fn about_request(entry: AuditEntry, event: &str, record: &Record) -> AuditEntry {
     let status = &record.status;
     let entry = entry.actor(record.initiator.as_str()).with("wallet", status.wallet.as_str());
-    match word {
+    match event {
         "submit" => {
             let signed = SignedIntent::decode(&status.signed_intent).ok();
             let note = signed.as_ref().map(|signed| signed.intent().note.clone());
@@ -197,8 +204,7 @@ fn about_request(entry: AuditEntry, word: &str, record: &Record) -> AuditEntry {
 }
 
 fn signatures(entry: AuditEntry, status: &RequestStatus) -> AuditEntry {
-    let all = status.signatures.iter();
-    let all = all.fold(Sha256::new(), Sha256::chain_update);
+    let all = status.signatures.iter().fold(Sha256::new(), Sha256::chain_update);
     entry
         .with("signature", hex::encode(&status.signature))
         .with("signatures", status.signatures.len())

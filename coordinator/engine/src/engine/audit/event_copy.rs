@@ -18,9 +18,17 @@ const BATCH: u32 = 256;
 /// Progress of the copy.
 #[derive(Default)]
 pub(super) struct CopyProgress {
-    /// The log's mark that did not match this event table, and the last row that both share.
-    diverged: Option<(u128, u64)>,
+    divergence: Option<Divergence>,
     is_failing: bool,
+}
+
+/// The point at which a replaced event table stops matching the log.
+#[derive(Clone, Copy)]
+struct Divergence {
+    /// The log's mark that did not match.
+    mark: u128,
+    /// The last row that both share.
+    common_row: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -39,7 +47,7 @@ fn mark(row: &EventRow) -> u128 {
     (u128::from(row.seq) << 64) | u128::from(u64::from_be_bytes(hash))
 }
 
-fn number(mark: u128) -> u64 {
+fn row_number(mark: u128) -> u64 {
     u64::try_from(mark >> 64).unwrap_or(u64::MAX)
 }
 
@@ -49,12 +57,13 @@ pub(super) fn short_hash(row: &EventRow) -> String {
 }
 
 /// Returns whether the log has an entry for the row. Does blocking I/O.
-fn has(log: &Log, row: &EventRow) -> Result<bool, quorate_audit::Error> {
+fn has_entry(log: &Log, row: &EventRow) -> Result<bool, quorate_audit::Error> {
     let reader = log.reader()?;
     // Rows are copied in order, so the entry of a row this old is in the log's archive.
     if reader.archived_before_ms()?.is_some_and(|first_ms| row.at_ms <= first_ms) {
         return Ok(true);
     }
+
     let mut query = Query::default();
     query.since_ms = Some(row.at_ms);
     query.until_ms = Some(row.at_ms.saturating_add(1));
@@ -92,8 +101,10 @@ impl Audit {
     async fn copy_rows(&self, log: &Log, copied: &mut CopyProgress) -> Result<(), CopyError> {
         loop {
             let (after, rows) = self.next_rows(log, copied).await?;
-            let missed = rows.first().map(|first| first.seq.saturating_sub(1));
-            if let Some(until) = missed.filter(|until| after > 0 && *until > after) {
+            if let Some(until) = rows.first().map(|first| first.seq.saturating_sub(1))
+                && after > 0
+                && until > after
+            {
                 let entry = self
                     .recorder
                     .entry(Kind::LOSS, "trail-archived")
@@ -102,6 +113,7 @@ impl Audit {
                     .with("until", until);
                 self.recorder.note_folded(entry);
             }
+
             let mut sources = EntryBuilder::new(&*self.store, &self.released, &self.config);
             for row in &rows {
                 if log.append_marked(sources.entry(row).await?, mark(row)).is_err() {
@@ -122,21 +134,22 @@ impl Audit {
         log: &Log,
         copied: &mut CopyProgress,
     ) -> Result<(u64, Vec<EventRow>), CopyError> {
-        let after = match (log.mark(), copied.diverged) {
+        let after = match (log.mark(), copied.divergence) {
             (None, _) => 0,
-            (Some(last), Some((diverged, after))) if diverged == last => after,
+            (Some(last), Some(divergence)) if divergence.mark == last => divergence.common_row,
             (Some(last), _) => {
                 // Include the last copied row, to check that this is still the same table.
-                let after = number(last);
+                let after = row_number(last);
                 let mut rows = self.store.events(after.saturating_sub(1), BATCH).await?;
                 let is_same = |first: &EventRow| first.seq > after || mark(first) == last;
                 if rows.first().is_some_and(is_same) {
                     rows.retain(|row| row.seq > after);
                     return Ok((after, rows));
                 }
+
                 let common = self.last_common_row(log, after).await?;
                 self.alert_event_table_replaced(after, common);
-                copied.diverged = Some((last, common));
+                copied.divergence = Some(Divergence { mark: last, common_row: common });
                 common
             }
         };
@@ -145,17 +158,18 @@ impl Audit {
 
     /// Finds the last row before `differs` that the log has, after the store was lost or restored.
     /// Returns zero for none.
-    async fn last_common_row(&self, log: &Log, differs: u64) -> Result<u64, CopyError> {
+    async fn last_common_row(&self, log: &Log, mut differs: u64) -> Result<u64, CopyError> {
         log.flush().await?;
         let first = self.store.events(0, 1).await?;
-        let archived = first.first().map_or(0, |first| first.seq.saturating_sub(1));
-        let (mut common, mut differs) = (archived, differs);
+        // The search starts at the last archived row.
+        let mut common = first.first().map_or(0, |first| first.seq.saturating_sub(1));
+
         while differs.saturating_sub(common) > 1 {
             let middle = common.midpoint(differs);
             let row = self.store.events(middle.saturating_sub(1), 1).await?.pop();
             let log = log.clone();
-            let look = move || row.map_or(Ok(false), |row| has(&log, &row));
-            if tokio::task::spawn_blocking(look).await?? {
+            let is_logged = move || row.map_or(Ok(false), |row| has_entry(&log, &row));
+            if tokio::task::spawn_blocking(is_logged).await?? {
                 common = middle;
             } else {
                 differs = middle;

@@ -1,9 +1,9 @@
 //! Collects the entries of all logs about one request, with inclusion proofs. The coordinator is
 //! not trusted for any of them.
 
-use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use prost::{Message as _, bytes::Bytes};
 use quorate_coordinator_store::{
     failure::{from_store, unknown},
@@ -77,12 +77,12 @@ impl Audit {
         }
 
         // Each party gets an equal share of the response size, so that none crowds out the others.
-        let bytes_left = limits::ANSWER.saturating_sub(limits::SMALL);
-        let bytes_left = bytes_left.saturating_sub(proof.encoded_len());
-        let bytes_left = bytes_left.checked_div(self.parties().count()).unwrap_or_default();
+        let bytes_left =
+            limits::ANSWER.saturating_sub(limits::SMALL).saturating_sub(proof.encoded_len());
+        let bytes_per_party = bytes_left.checked_div(self.parties().count()).unwrap_or_default();
         let call = WitnessCall {
             request_id: Bytes::copy_from_slice(id.as_bytes()),
-            proof_bytes: u32::try_from(bytes_left).unwrap_or(u32::MAX),
+            proof_bytes: u32::try_from(bytes_per_party).unwrap_or(u32::MAX),
             ..WitnessCall::default()
         };
 
@@ -97,10 +97,12 @@ impl Audit {
         for number in self.parties() {
             let proofs = answers.remove(&number).and_then(|answer| answer.proofs);
             let node = number.into();
-            match proofs.filter(|proofs| proofs.encoded_len() <= bytes_left) {
-                Some(proofs) => proof.logs.push(v1::LogProofs { node, ..proofs }),
-                None if number == COORDINATOR => {}
-                None => proof.silent.push(node),
+            match proofs {
+                Some(proofs) if proofs.encoded_len() <= bytes_per_party => {
+                    proof.logs.push(v1::LogProofs { node, ..proofs });
+                }
+                _ if number == COORDINATOR => {}
+                _ => proof.silent.push(node),
             }
         }
 

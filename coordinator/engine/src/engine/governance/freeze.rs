@@ -15,8 +15,10 @@ use quorate_policy::{
 };
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 
-use super::{Governance, decode_statement, policies::refused, stops::lacking, verify_statement};
-use crate::{clock, engine::deadlines::Wake, links::Link, tasks::join_all};
+use super::{
+    Governance, decode_statement, now, policies::refused, stops::lacking, verify_statement,
+};
+use crate::{clock, error::malformed, links::Link, tasks::join_all};
 
 /// Maximum statements in one governance action.
 const MAX_STATEMENTS: usize = 64;
@@ -25,13 +27,13 @@ const MAX_LISTED_FREEZES: usize = 32;
 /// Timeout for a node to verify and store a governance action.
 pub(super) const ACTION_TIMEOUT: Duration = Duration::from_secs(5);
 
-fn name(record: &RecordId) -> Bytes {
+fn record_to_wire(record: &RecordId) -> Bytes {
     Bytes::copy_from_slice(record.as_bytes())
 }
 
 fn suspension_to_wire(suspension: &Suspension) -> v1::Suspended {
     v1::Suspended {
-        record: name(&suspension.record),
+        record: record_to_wire(&suspension.record),
         person: suspension.holder.clone(),
         credential: suspension.credential.clone(),
         by: suspension.by.clone(),
@@ -49,12 +51,34 @@ pub(super) const fn event_name(kind: StatementKind) -> &'static str {
     }
 }
 
+/// Decodes the statements of one governance action, which must all be of these kinds.
+fn decode_action(
+    statements: &[Bytes],
+    kinds: &[StatementKind],
+) -> Result<GovernanceRecord, Failure> {
+    if statements.is_empty() || statements.len() > MAX_STATEMENTS {
+        let message = format!("a governance action must have 1 to {MAX_STATEMENTS} statements");
+        return Err(malformed(message));
+    }
+    let signed =
+        statements.iter().map(|bytes| decode_statement(bytes)).collect::<Result<Vec<_>, _>>()?;
+    if signed.iter().any(|signed| !kinds.contains(&signed.statement().kind())) {
+        return Err(malformed("a statement is of the wrong kind for this call"));
+    }
+
+    GovernanceRecord::action(signed).ok_or_else(|| {
+        malformed(
+            "a governance action must be one freeze, one suspension, or the unfreezes of a quorum",
+        )
+    })
+}
+
 pub(super) async fn send_action(link: &Link, statements: Vec<Bytes>) {
     if statements.is_empty() {
         return;
     }
-    let order = coordinator_frame::Body::Action(v1::GovernanceAction { statements });
-    if let Err(error) = link.call(order, ACTION_TIMEOUT).await {
+    let action = coordinator_frame::Body::Action(v1::GovernanceAction { statements });
+    if let Err(error) = link.call(action, ACTION_TIMEOUT).await {
         log::warn!(node = link.index(), %error, "failed to send a governance action to the node");
     }
 }
@@ -64,32 +88,34 @@ impl Governance {
     /// frozen.
     pub(in crate::engine) fn freeze_description(&self) -> Option<String> {
         let state = self.freeze_state();
-        let end = match (state.frozen, state.lifts_ms) {
-            (false, _) => return None,
-            (true, 0) => String::new(),
-            (true, lifts_ms) => format!(" until {}", format_utc(lifts_ms)),
-        };
-        let since = format_utc(state.since_ms);
-        let by = state.by;
-        Some(format!("signing was frozen by {by} at {since}{end}"))
+        if !state.frozen {
+            return None;
+        }
+
+        let mut text =
+            format!("signing was frozen by {} at {}", state.by, format_utc(state.since_ms));
+        if state.lifts_ms != 0 {
+            text += &format!(" until {}", format_utc(state.lifts_ms));
+        }
+        Some(text)
     }
 
     /// Returns the current freeze state.
     pub(crate) fn freeze_state(&self) -> v1::FreezeState {
         let now = Moment::of_wall(clock::now_ms());
-        let records = self.policies.records();
+        let records = self.records();
         let (since_ms, lifts_ms) = match records.phase(&now) {
             Phase::Running => return v1::FreezeState::default(),
             Phase::Frozen { since_ms } => (since_ms, 0),
             Phase::Thawing { since_ms, resumes_ms } => (since_ms, resumes_ms),
         };
-        let standing = records.standing(&now);
-        let by = standing.last().map(|last| last.by.clone());
-        let standing = standing.into_iter().take(MAX_LISTED_FREEZES);
-        let standing = standing.map(|one| v1::Standing {
-            record: name(&one.record),
-            by: one.by,
-            since_ms: one.since_ms,
+
+        let freezes = records.standing(&now);
+        let by = freezes.last().map(|last| last.by.clone());
+        let standing = freezes.into_iter().take(MAX_LISTED_FREEZES).map(|freeze| v1::Standing {
+            record: record_to_wire(&freeze.record),
+            by: freeze.by,
+            since_ms: freeze.since_ms,
         });
         v1::FreezeState {
             frozen: true,
@@ -102,15 +128,12 @@ impl Governance {
 
     /// Returns the suspended credentials, including those that the policy no longer has.
     pub(crate) fn suspended(&self) -> Vec<v1::Suspended> {
-        let now = Moment::of_wall(clock::now_ms());
-        self.policies.records().suspended(&now).map(suspension_to_wire).collect()
+        self.records().suspended(&now()).map(suspension_to_wire).collect()
     }
 
     /// Returns the suspended credentials whose key the active or the pending policy has.
     pub(crate) fn suspended_in_policy(&self) -> Vec<v1::Suspended> {
-        let now = Moment::of_wall(clock::now_ms());
-        let records = self.policies.records();
-        suspended_in_policy(&records, &now).into_iter().map(suspension_to_wire).collect()
+        suspended_in_policy(&self.records(), &now()).into_iter().map(suspension_to_wire).collect()
     }
 
     /// Applies a governance action durably and sends it to every connected node. Only statements of
@@ -124,20 +147,26 @@ impl Governance {
         statements: Vec<Bytes>,
         kinds: &[StatementKind],
     ) -> Result<Vec<u32>, Failure> {
-        let resumes = kinds.contains(&StatementKind::Unfreeze);
-        if resumes || statements.is_empty() || statements.len() > MAX_STATEMENTS {
+        let needs_quorum = kinds.contains(&StatementKind::Unfreeze);
+        if needs_quorum || statements.is_empty() || statements.len() > MAX_STATEMENTS {
             return self.apply_action(statements, kinds).await;
         }
+
         // A statement that needs no quorum is an action of its own, even if several arrive
         // together.
-        let (mut outcome, mut nodes) = (Ok(()), BTreeSet::new());
-        for alone in statements.chunks(1) {
-            let done = self.apply_action(alone.to_vec(), kinds).await;
-            let done = done.map(|lacking| nodes.extend(lacking));
-            // A refused statement must not keep the others from taking effect.
-            outcome = outcome.and(done);
+        let mut lacking_nodes = BTreeSet::new();
+        let mut first_failure = None;
+        for statement in statements {
+            match self.apply_action(vec![statement], kinds).await {
+                Ok(nodes) => lacking_nodes.extend(nodes),
+                // A refused statement must not keep the others from taking effect.
+                Err(failure) => first_failure = first_failure.or(Some(failure)),
+            }
         }
-        outcome.map(|()| nodes.into_iter().collect())
+        match first_failure {
+            Some(failure) => Err(failure),
+            None => Ok(lacking_nodes.into_iter().collect()),
+        }
     }
 
     async fn apply_action(
@@ -145,29 +174,7 @@ impl Governance {
         statements: Vec<Bytes>,
         kinds: &[StatementKind],
     ) -> Result<Vec<u32>, Failure> {
-        let malformed = |message: String| {
-            Failure::new(FailureCode::Malformed, message)
-                .hint("correct the input; resending it unchanged will fail")
-        };
-
-        if statements.is_empty() || statements.len() > MAX_STATEMENTS {
-            let message = format!("a governance action must have 1 to {MAX_STATEMENTS} statements");
-            return Err(malformed(message));
-        }
-        let signed = statements
-            .iter()
-            .map(|bytes| decode_statement(bytes))
-            .collect::<Result<Vec<_>, _>>()?;
-        if signed.iter().any(|signed| !kinds.contains(&signed.statement().kind())) {
-            return Err(malformed("a statement is of the wrong kind for this call".to_owned()));
-        }
-
-        let record = GovernanceRecord::action(signed);
-        let record = record.ok_or_else(|| {
-            malformed(
-                "a governance action must be one freeze, one suspension, or the unfreezes of a quorum".to_owned(),
-            )
-        })?;
+        let record = decode_action(&statements, kinds)?;
 
         let one_at_a_time = self.lock_administration().await;
         let stored = self.store_action(record.clone()).await?;
@@ -176,17 +183,16 @@ impl Governance {
             let is_earlier_suspension = stored.id() != record.id();
             let mut delivered = self.deliver_stop(stored).await;
             // Nodes refuse an earlier suspension if its own signer was suspended there first.
-            if is_earlier_suspension && !delivered.as_ref().is_ok_and(|it| lacking(it).is_empty()) {
+            if is_earlier_suspension
+                && !delivered.as_ref().is_ok_and(|nodes| lacking(nodes).is_empty())
+            {
                 delivered = self.deliver_stop(record).await.or(delivered);
             }
             return Ok(lacking(&delivered?));
         }
 
-        let told = self.links.all().into_iter().map(|link| {
-            let statements = statements.clone();
-            async move { send_action(&link, statements).await }
-        });
-        join_all(told).await;
+        let links = self.links.all();
+        join_all(links.iter().map(|link| send_action(link, statements.clone()))).await;
         Ok(Vec::new())
     }
 
@@ -197,9 +203,12 @@ impl Governance {
         self: &Arc<Self>,
         record: GovernanceRecord,
     ) -> Result<GovernanceRecord, Failure> {
-        let (book, now_ms) = (self.book(), clock::now_ms());
-        let (id, now, signed) = (record.id(), Moment::of_wall(now_ms), record.statements());
-        match book.accepted(&id) {
+        let records = self.records();
+        let now_ms = clock::now_ms();
+        let id = record.id();
+        let now = Moment::of_wall(now_ms);
+        let signed = record.statements();
+        match records.accepted(&id) {
             Some((stored, _)) if record.is_stop() => return Ok(stored.clone()),
             Some(_) => {
                 let message = "this governance action was already applied";
@@ -219,11 +228,12 @@ impl Governance {
         }
 
         let first = signed.first();
-        let after = match (book.with(record.clone(), now), first.map(SignedStatement::statement)) {
+        let after = match (records.with(record.clone(), now), first.map(SignedStatement::statement))
+        {
             (Ok(after), _) => after,
             (Err(error @ RecordError::Suspended { .. }), Some(Statement::Suspend(suspend))) => {
-                let earlier = book.lasting_suspension_of(suspend, &now);
-                let earlier = earlier.and_then(|id| book.accepted(&id));
+                let earlier = records.lasting_suspension_of(suspend, &now);
+                let earlier = earlier.and_then(|id| records.accepted(&id));
                 return earlier.map(|(stored, _)| stored.clone()).ok_or_else(|| {
                     refused(&error).hint("this statement is for its earlier key; sign a new one")
                 });
@@ -236,9 +246,8 @@ impl Governance {
         let by = first.map(SignedStatement::person);
         log::warn!(order = event_name(record.kind()), by, "governance action applied");
 
-        let resumes_ms = self.freeze_state().lifts_ms;
         // Evaluate waiting requests again, because one of their approvals may no longer count.
-        self.deadlines.add(resumes_ms.max(now_ms), Wake::AllRequests);
+        self.reevaluate_when_unfrozen(now_ms);
         Ok(record)
     }
 }

@@ -59,7 +59,7 @@ impl Governance {
                 continue;
             };
 
-            let noted = match signed.statement() {
+            let recorded = match signed.statement() {
                 Statement::Approval(vote) if vote.decision == Decision::Approve => {
                     self.record_sign_count(&passkey, &assertion).await
                 }
@@ -72,16 +72,12 @@ impl Governance {
                 // A quorum's statements are collected over hours, while their signers keep using
                 // their passkeys.
                 collected => {
-                    self.advance_sign_count(
-                        &passkey,
-                        &assertion,
-                        Some(collected.common().issued_ms),
-                    )
-                    .await
+                    let issued_ms = Some(collected.common().issued_ms);
+                    self.advance_sign_count(&passkey, &assertion, issued_ms).await
                 }
             };
 
-            noted.map_err(|mut failure| {
+            recorded.map_err(|mut failure| {
                 failure.message =
                     format!("{} of {}: {}", signed.credential(), signed.person(), failure.message);
                 failure
@@ -116,6 +112,7 @@ impl Governance {
         if step.await.map_err(from_store)? {
             return Ok(());
         }
+
         let count = assertion.sign_count();
         log::warn!(count, "a passkey's signature counter did not increase");
         let message = format!(

@@ -24,11 +24,14 @@ use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_fram
 
 use self::validation::Origin;
 pub(super) use self::{cache::RecordCache, validation::check_new_version};
-use super::{Governance, decode_statement, freeze, stops::stop_failure};
+use super::{
+    Governance, decode_statement, freeze,
+    stops::{failed_answer, stop_failure},
+};
 use crate::{
     clock,
     engine::deadlines::Wake,
-    links::CallError,
+    error::malformed,
     tasks::{join_all, spawn_blocking},
 };
 
@@ -47,10 +50,6 @@ fn no_policy() -> Failure {
 
 /// Decodes a policy document's signatures and checks the size limits.
 fn signed_document(document: &Bytes, signatures: &[Bytes]) -> Result<SignedDocument, Failure> {
-    let malformed = |message: String| {
-        Failure::new(FailureCode::Malformed, message)
-            .hint("correct the input; resending it unchanged will fail")
-    };
     if document.len() > MAX_DOCUMENT {
         return Err(malformed(format!("a policy has at most {MAX_DOCUMENT} bytes")));
     }
@@ -112,11 +111,13 @@ fn check_is_version(request: &v1::InstallPolicy) -> Result<(), Failure> {
         let message = format!("this document is an address book {kind}, not a policy version");
         return Err(Failure::new(FailureCode::Malformed, message).hint("use `quorate address`"));
     }
-    if !Restriction::is_one(&request.document) {
-        return Ok(());
+    if Restriction::is_one(&request.document) {
+        let message = "this document is a restriction, not a policy version";
+        return Err(
+            Failure::new(FailureCode::Malformed, message).hint("submit it as a restriction")
+        );
     }
-    let message = "this document is a restriction, not a policy version";
-    Err(Failure::new(FailureCode::Malformed, message).hint("submit it as a restriction"))
+    Ok(())
 }
 
 /// Runs a long computation, such as parsing or comparing policies, where it does not delay
@@ -135,14 +136,14 @@ pub(super) fn has_started(in_force: &Installed, now_ms: u64) -> bool {
     in_force.document().version() > 1 || now_ms >= in_force.effective_ms()
 }
 
-fn info(row: &PolicyRow, effective_ms: u64, active: bool) -> v1::PolicyInfo {
+/// Describes a stored version as one that is not active.
+fn info(row: &PolicyRow, effective_ms: u64) -> v1::PolicyInfo {
     v1::PolicyInfo {
         version: row.version,
         hash: row.hash.clone(),
         document: row.document.clone(),
         signatures: row.signatures.clone(),
         effective_ms,
-        active,
         ..v1::PolicyInfo::default()
     }
 }
@@ -159,7 +160,7 @@ impl Governance {
         accepted: &[RecordId],
     ) -> Result<(), Failure> {
         let mut rows = Vec::new();
-        for (done, id) in accepted.iter().enumerate() {
+        for (position, id) in accepted.iter().enumerate() {
             let Some((record, acceptance)) = after.accepted(id) else {
                 continue;
             };
@@ -173,7 +174,9 @@ impl Governance {
                         versions.rfind(|version| version.hash.as_bytes() == id.as_bytes());
                     let version = version.map_or(restriction::VERSION, |version| version.version);
                     let row = policy_row(signed, version, at_ms);
-                    rows.extend((!is_address_record(&row)).then(|| row.clone()));
+                    if !is_address_record(&row) {
+                        rows.push(row.clone());
+                    }
                     self.store.accept_policy(row, decision).await
                 }
                 GovernanceRecord::Action(statements) => {
@@ -190,7 +193,7 @@ impl Governance {
             };
 
             if let Err(error) = stored {
-                if done > 0 {
+                if position > 0 {
                     self.reload_records().await?;
                 }
                 return Err(from_store(error));
@@ -221,7 +224,7 @@ impl Governance {
     pub(crate) fn policy_state(&self) -> v1::PolicyState {
         let now_ms = clock::now_ms();
         let now = Moment::of_wall(now_ms);
-        let records = self.policies.records();
+        let records = self.records();
         let Some(active) = records.in_force(&now) else {
             return v1::PolicyState::default();
         };
@@ -244,31 +247,31 @@ impl Governance {
     pub(crate) fn policy_info(&self, version: u64) -> Result<v1::PolicyInfo, Failure> {
         let now_ms = clock::now_ms();
         let now = Moment::of_wall(now_ms);
-        let (policies, rows) = {
+        let (records, rows) = {
             let state = self.policies.state();
             (Arc::clone(&state.records), state.rows.clone())
         };
 
-        let active = policies.in_force(&now).ok_or_else(no_policy)?;
-        let wanted = if version == 0 { active.document().version() } else { version };
-        let by_hash = |row: &&PolicyRow| row.hash.as_ref() == active.hash().as_bytes();
-        let found = if version == 0 {
-            rows.iter().find(by_hash)
+        let in_force = records.in_force(&now).ok_or_else(no_policy)?;
+        let is_in_force = |row: &PolicyRow| row.hash.as_ref() == in_force.hash().as_bytes();
+        let row = if version == 0 {
+            rows.iter().find(|row| is_in_force(row))
         } else {
-            rows.iter().rev().find(|row| row.version == wanted)
+            rows.iter().rfind(|row| row.version == version)
         };
-        let row = found.ok_or_else(unknown)?;
+        let row = row.ok_or_else(unknown)?;
 
-        let is_active = by_hash(&row);
-        let effective_ms = if is_active {
-            active.effective_ms()
-        } else {
-            policies
-                .pending(&now)
-                .filter(|pending| pending.hash().as_bytes() == row.hash.as_ref())
-                .map_or(row.installed_ms, Installed::effective_ms)
+        if is_in_force(row) {
+            let active = has_started(in_force, now_ms);
+            return Ok(v1::PolicyInfo { active, ..info(row, in_force.effective_ms()) });
+        }
+        let effective_ms = match records.pending(&now) {
+            Some(pending) if pending.hash().as_bytes() == row.hash.as_ref() => {
+                pending.effective_ms()
+            }
+            _ => row.installed_ms,
         };
-        Ok(info(row, effective_ms, is_active && has_started(active, now_ms)))
+        Ok(info(row, effective_ms))
     }
 
     /// Reports the effect of installing a document, without installing it.
@@ -304,7 +307,9 @@ impl Governance {
         info.change = stored.change;
         info.waits = stored.waits;
         info.nodes = nodes;
-        info.waits.extend(self.missing_votes(&info.hash).map(|votes| format!("it needs {votes}")));
+        if let Some(votes) = self.missing_votes(&info.hash) {
+            info.waits.push(format!("it needs {votes}"));
+        }
         Ok(info)
     }
 
@@ -316,15 +321,10 @@ impl Governance {
         let _one_at_a_time = self.lock_administration().await;
         let now_ms = clock::now_ms();
         let hash = PolicyHash::of(&request.document);
-        let known = {
-            let state = self.policies.state();
-            let mut versions = state.records.versions().iter();
-            versions.find(|version| version.hash == hash).map(|version| version.version)
-        };
         let record = RecordId::from_bytes(*hash.as_bytes());
         self.check_not_replaced(record)?;
-        if let Some(version) = known {
-            return self.policy_info(version);
+        if let Some(known) = self.records().versions().iter().find(|known| known.hash == hash) {
+            return self.policy_info(known.version);
         }
 
         let origin = match self.proposal_text(*hash.as_bytes()).await {
@@ -336,6 +336,7 @@ impl Governance {
         let document = request.clone();
         let (after, info) =
             off_runtime(move || governance.prepare(&document, origin, now_ms)).await?;
+
         let signed = signed_document(&request.document, &request.signatures)?;
         self.record_sign_counts(&signed.signatures).await?;
         self.store_records(after, &[record]).await?;
@@ -349,27 +350,16 @@ impl Governance {
 
     /// Sends a document to every connected node, and returns their answers.
     async fn broadcast_policy(&self, request: &v1::InstallPolicy) -> Vec<v1::NodePolicy> {
-        let asked = self.links.all().into_iter().map(|link| {
+        let answers = self.links.all().into_iter().map(|link| async move {
             let frame = coordinator_frame::Body::InstallPolicy(request.clone());
-            async move { (link.index(), link.call(frame, INSTALL_TIMEOUT).await) }
-        });
-
-        let answers = join_all(asked).await.into_iter();
-        let results = answers.map(|(index, answer)| {
-            let (state, failure) = match answer {
-                Ok(node_frame::Body::PolicyState(state)) => (Some(state), None),
-                Ok(_) => {
-                    let message = "unexpected response type";
-                    (None, Some(Failure::new(FailureCode::Malformed, message)))
+            match link.call(frame, INSTALL_TIMEOUT).await {
+                Ok(node_frame::Body::PolicyState(state)) => {
+                    v1::NodePolicy { index: link.index().into(), state: Some(state), failure: None }
                 }
-                Err(CallError::Refused(failure, _)) => (None, Some(*failure)),
-                Err(error) => {
-                    let failure = Failure::new(FailureCode::TimedOut, error.to_string());
-                    (None, Some(failure))
-                }
-            };
-            v1::NodePolicy { index: u32::from(index), state, failure }
+                Ok(_) => failed_answer(&link, None),
+                Err(error) => failed_answer(&link, Some(error)),
+            }
         });
-        results.collect()
+        join_all(answers).await
     }
 }

@@ -25,15 +25,11 @@ use super::{Governance, decode_statement, verify_statement};
 use crate::{
     clock,
     collection::{Collection, Signers, Subject, describe_policy},
+    error::malformed,
 };
 
 mod listing;
 mod validation;
-
-fn malformed(message: impl Into<String>) -> Failure {
-    Failure::new(FailureCode::Malformed, message)
-        .hint("correct the input; resending it unchanged will fail")
-}
 
 fn not_open() -> Failure {
     let message = "no such proposal is open; it may have been installed, discarded or cancelled by another policy version, or it has expired";
@@ -41,10 +37,22 @@ fn not_open() -> Failure {
 }
 
 fn not_authorised(signed: &SignedStatement, why: &str) -> Failure {
-    let (person, credential) = (signed.person(), signed.credential());
+    let person = signed.person();
+    let credential = signed.credential();
     let message = format!("the signature of {person}/{credential} does not count: {why}");
     Failure::new(FailureCode::NotAuthorised, message)
         .hint("`quorate proposal list` shows who can sign")
+}
+
+/// Returns whether a person's new signature must not replace their earlier one.
+///
+/// A stolen, suspended key must not displace its owner's signature. Nor may a passkey displace a
+/// key, whose signature the quorum may need, unless a group may reject that key.
+fn keeps_earlier(signers: &Signers, earlier: &SignedStatement, signed: &SignedStatement) -> bool {
+    let is_weaker_kind = signed.assertion().is_some()
+        && earlier.assertion().is_none()
+        && !signers.require_user_verification();
+    !signers.is_suspended(earlier) && (signers.is_suspended(signed) || is_weaker_kind)
 }
 
 impl Governance {
@@ -62,16 +70,19 @@ impl Governance {
                 "a proposal has at most {MAX_DOCUMENT} bytes and {MAX_SIGNATURES} signatures"
             )));
         }
+
         let consents = request.signatures.iter().map(|bytes| decode_statement(bytes));
         let consents = consents.collect::<Result<Vec<_>, _>>()?;
-        let first = consents.first();
-        let first = first.ok_or_else(|| malformed("a proposal needs its author's signature"))?;
-        let text = String::from_utf8(request.document.to_vec());
-        let text = text.map_err(|_| malformed("the document is not UTF-8 text"))?;
+        let first =
+            consents.first().ok_or_else(|| malformed("a proposal needs its author's signature"))?;
+        let text = String::from_utf8(request.document.to_vec())
+            .map_err(|_| malformed("the document is not UTF-8 text"))?;
+
         let id = *PolicyHash::of(text.as_bytes()).as_bytes();
         if let Some(open) = self.collection(&id).await? {
             return self.collect(open, consents, None).await;
         }
+
         let author = self.authenticate_author(first, &text, &id)?;
         if let Some(outcome) = self.resend_tightening(&id).await? {
             return Ok(outcome);
@@ -159,6 +170,7 @@ impl Governance {
             let message = "you can discard only your own proposal, if nobody else has signed it and it does not veto a pending version";
             return Err(Failure::new(FailureCode::NotAuthorised, message).hint("let it expire"));
         }
+
         self.update_proposals(Step::Discard(*id, person.to_owned())).await?;
         if self.collection(id).await?.is_some() {
             let failure = Failure::new(FailureCode::Conflict, "somebody has just signed it");
@@ -186,6 +198,28 @@ impl Governance {
         self.check_validity(signed)
     }
 
+    /// Verifies a consent, and puts it in the place of its signer's earlier one.
+    fn add_consent(
+        &self,
+        collection: &mut Collection,
+        signed: &SignedStatement,
+    ) -> Result<(), Failure> {
+        if !collection.is_subject_of(signed.statement()) {
+            return Err(not_authorised(signed, "it is for another change"));
+        }
+        let signers = &collection.signers;
+        self.verify_consent(signers, signed)?;
+        if let Some(earlier) = collection.statement_of(signed.person())
+            && keeps_earlier(signers, earlier, signed)
+        {
+            return Err(not_authorised(signed, "its owner has signed with another credential"));
+        }
+
+        collection.statements.retain(|other| other.person() != signed.person());
+        collection.statements.push(signed.clone());
+        Ok(())
+    }
+
     /// Adds consents to a collection and installs the change if they complete its quorum. `new_text`
     /// is the document of a proposal that is not stored yet.
     async fn collect(
@@ -195,24 +229,7 @@ impl Governance {
         new_text: Option<String>,
     ) -> Result<v1::ProposalOutcome, Failure> {
         for signed in &consents {
-            if !collection.is_subject_of(signed.statement()) {
-                return Err(not_authorised(signed, "it is for another change"));
-            }
-            let signers = &collection.signers;
-            self.verify_consent(signers, signed)?;
-            // A stolen, suspended key must not displace its owner's signature. Nor may a passkey
-            // displace a key, whose signature the quorum may need, unless a group may reject that key.
-            let is_better = |earlier: &SignedStatement| {
-                let is_weaker_kind = signed.assertion().is_some()
-                    && earlier.assertion().is_none()
-                    && !signers.require_user_verification();
-                !signers.is_suspended(earlier) && (signers.is_suspended(signed) || is_weaker_kind)
-            };
-            if collection.statement_of(signed.person()).is_some_and(is_better) {
-                return Err(not_authorised(signed, "its owner has signed with another credential"));
-            }
-            collection.statements.retain(|one| one.person() != signed.person());
-            collection.statements.push(signed.clone());
+            self.add_consent(&mut collection, signed)?;
         }
 
         let text = match (&new_text, collection.proposal()) {
@@ -241,7 +258,8 @@ impl Governance {
 
         // Somebody else may have signed at the same time. The later of the two sees both.
         if let Some(stored) = self.collection(&collection.id).await? {
-            let has_grown = stored.statements.iter().any(|it| !collection.statements.contains(it));
+            let has_grown =
+                stored.statements.iter().any(|signed| !collection.statements.contains(signed));
             if has_grown && let Some(outcome) = self.try_install(&stored, &document).await? {
                 return Ok(outcome);
             }
@@ -257,15 +275,17 @@ impl Governance {
         collection: &Collection,
         document: &Bytes,
     ) -> Result<Option<v1::ProposalOutcome>, Failure> {
-        let signatures = collection.statements.iter().map(|one| one.encode().into()).collect();
+        let signatures =
+            collection.statements.iter().map(|signed| signed.encode().into()).collect();
         let request = v1::InstallPolicy { document: document.clone(), signatures };
         let installed = match collection.subject {
             Subject::Policy { .. } => {
                 self.install_policy(request).await.map(|info| (info.effective_ms, info.nodes))
             }
-            Subject::Addition { .. } => {
-                self.submit_address_record(request).await.map(|it| (it.effective_ms, it.nodes))
-            }
+            Subject::Addition { .. } => self
+                .submit_address_record(request)
+                .await
+                .map(|outcome| (outcome.effective_ms, outcome.nodes)),
             Subject::Unfreeze(_) => {
                 let kinds = [StatementKind::Unfreeze, StatementKind::Lift];
                 let applied = self.apply_actions(request.signatures, &kinds).await;
@@ -295,7 +315,8 @@ impl Governance {
             self.update_proposals(Step::Drop(id)).await?;
         }
         self.update_proposals(Step::Propose(proposal.clone(), text)).await?;
-        let (id, author) = (hex::encode(proposal.id), &proposal.author);
+        let id = hex::encode(proposal.id);
+        let author = &proposal.author;
         log::info!(proposal = id, author, "proposal opened");
         Ok(())
     }

@@ -39,7 +39,7 @@ impl History {
     /// earlier ones that would have taken effect later. One that lacks its certificate has no time.
     pub(super) fn follow(&mut self, versions: &[Version]) {
         self.named.clear();
-        for version in versions.iter().filter(|it| it.effective_ms < u64::MAX) {
+        for version in versions.iter().filter(|version| version.effective_ms < u64::MAX) {
             let from_ms = version.effective_ms;
             self.named.retain(|(from, _)| *from < from_ms);
             self.named.push((from_ms, version.quota_holders.clone()));

@@ -22,11 +22,11 @@ use quorate_policy::{
     statement::StatementKind,
 };
 use quorate_proto::{
-    convert::records::{attestations, certificates},
+    convert::records::{attestations, certificates, record_names},
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
 };
 
-use super::{Governance, freeze, policies};
+use super::{Governance, freeze, now, policies};
 use crate::{clock, engine::deadlines::Wake, links::Link, tasks::join_all};
 
 /// Timeout for a node to verify and store records.
@@ -41,26 +41,37 @@ const MAX_EXCHANGES: usize = 32;
 const MAX_CERTIFICATES: usize = 32;
 /// Maximum disagreements kept in memory.
 const MAX_DISAGREEMENTS: usize = 1_024;
-/// Maximum disagreements reported for one node.
-const MAX_NAMED: usize = 8;
 
 /// The coordinator's knowledge of the nodes' records.
 #[derive(Debug, Default)]
 pub(super) struct ReplicationState {
     /// The newest attestations of each node.
-    attestations: AttestationSet,
+    pub(super) attestations: AttestationSet,
     /// The records that a node has applied and the coordinator has not.
-    disagreements: BTreeMap<RecordId, Disagreement>,
+    pub(super) disagreements: BTreeMap<RecordId, Disagreement>,
 }
-
-pub(super) type SharedReplicationState = parking_lot::Mutex<ReplicationState>;
 
 /// Returns the accepted records in the order of replication. Vetoed ones are left out: a node that
 /// received one without its veto might apply it.
-fn replicated(book: &RecordSet) -> impl Iterator<Item = (RecordId, &GovernanceRecord)> {
-    let vetoed = book.vetoed();
-    let ids = book.replication_order().into_iter().filter(move |id| !vetoed.contains(id));
-    ids.filter_map(|id| Some((id, book.accepted(&id)?.0)))
+fn replicated(records: &RecordSet) -> impl Iterator<Item = (RecordId, &GovernanceRecord)> {
+    let vetoed = records.vetoed();
+    let ids = records.replication_order().into_iter().filter(move |id| !vetoed.contains(id));
+    ids.filter_map(|id| Some((id, records.accepted(&id)?.0)))
+}
+
+/// Decodes the records of a message, skipping those that this build cannot read.
+fn decode_records(message: &v1::Records) -> Vec<GovernanceRecord> {
+    let mut records = Vec::new();
+    for record in &message.records {
+        match GovernanceRecord::try_from(record) {
+            Ok(record) => records.push(record),
+            Err(failure) => log::warn!(
+                reason = failure.message,
+                "skipped a governance record that cannot be decoded"
+            ),
+        }
+    }
+    records
 }
 
 /// Sends a node records. Returns its new records digest.
@@ -75,10 +86,6 @@ pub(super) async fn give_records(link: &Link, records: v1::Records) -> Result<By
 }
 
 impl Governance {
-    fn replication(&self) -> parking_lot::MutexGuard<'_, ReplicationState> {
-        self.replication.lock()
-    }
-
     /// Periodically synchronises records with every connected node.
     pub(in crate::engine) async fn sync_periodically(self: Arc<Self>) {
         loop {
@@ -98,20 +105,23 @@ impl Governance {
             return;
         };
 
-        let mut theirs = status.records.clone();
-        if theirs.as_ref() == self.policies.digest() {
+        let mut node_digest = status.records.clone();
+        if node_digest == self.records_digest() {
             self.fetch_attestation(link).await;
             return;
         }
 
         for _ in 0..MAX_EXCHANGES {
-            if theirs.as_ref() == self.policies.digest() {
+            if node_digest == self.records_digest() {
                 return;
             }
-            let asked = self.query(link.index());
+            let query_before = self.query(link.index());
             match self.exchange_records(link).await {
-                Ok(now) if now == theirs && self.query(link.index()) == asked => break,
-                Ok(now) => theirs = now,
+                // Neither side has made progress.
+                Ok(digest) if digest == node_digest && self.query(link.index()) == query_before => {
+                    break;
+                }
+                Ok(digest) => node_digest = digest,
                 Err(reason) => {
                     log::warn!(
                         node = link.index(),
@@ -129,21 +139,22 @@ impl Governance {
     /// Submits directly the records that a node lacks and can still verify itself. They may still
     /// be pending, or too few nodes may attest them.
     async fn send_fresh_records(&self, link: &Link) {
-        let (own, now_ms) = (self.policies.records(), clock::now_ms());
-        let said = self.attestation_of(link.index());
+        let records = self.records();
+        let now_ms = clock::now_ms();
+        let attestation = self.attestation_of(link.index());
         // A node takes a veto even after its signatures have expired.
-        let veto = own.held(&Moment::of_wall(now_ms)).filter(|it| it.change == Change::Tighten);
+        let veto =
+            records.held(&Moment::of_wall(now_ms)).filter(|held| held.change == Change::Tighten);
 
         let is_due = |(id, record): &(RecordId, &GovernanceRecord)| {
             let mut statements = record.statements().iter();
-            let is_fresh = statements.any(|one| now_ms < one.statement().common().expires_ms)
+            let is_fresh = statements.any(|signed| now_ms < signed.statement().common().expires_ms)
                 || veto.is_some_and(|veto| veto.id == *id);
-            !said.as_ref().is_some_and(|said| said.mentions(id))
-                // A key retirement is delivered as a key operation.
-                && record.kind() != StatementKind::Retire
-                && is_fresh
+            let is_known = attestation.as_ref().is_some_and(|attestation| attestation.mentions(id));
+            // A key retirement is delivered as a key operation.
+            is_fresh && !is_known && record.kind() != StatementKind::Retire
         };
-        let due: Vec<_> = replicated(&own).filter(is_due).collect();
+        let due: Vec<_> = replicated(&records).filter(is_due).collect();
 
         for (id, record) in due {
             let v1::Record { document, statements } = record.into();
@@ -160,7 +171,7 @@ impl Governance {
     }
 
     fn attestations(&self) -> AttestationSet {
-        self.replication().attestations.clone()
+        self.replication.lock().attestations.clone()
     }
 
     /// Returns everything that a node attests, in one list.
@@ -170,10 +181,10 @@ impl Governance {
 
     /// Returns the ids of a query to a node. They change while replication makes progress.
     fn query(&self, node: u16) -> Vec<RecordId> {
-        let disputed: BTreeSet<_> = self.replication().disagreements.keys().copied().collect();
+        let disputed: BTreeSet<_> = self.replication.lock().disagreements.keys().copied().collect();
         let is_disputed =
             |id: &RecordId| disputed.len() >= MAX_DISAGREEMENTS || disputed.contains(id);
-        self.book().query(node, &self.attestations(), &BTreeSet::new(), is_disputed)
+        self.records().query(node, &self.attestations(), &BTreeSet::new(), is_disputed)
     }
 
     /// Fetches a complete attestation from a node that has the same records. Nodes that are behind
@@ -183,17 +194,18 @@ impl Governance {
             return;
         }
 
-        let summary = self.records_digest();
-        let late = self.links.all().into_iter().filter(|other| {
-            let status = other.status();
-            status.is_some_and(|status| status.records != summary)
-        });
+        let digest = self.records_digest();
+        let behind = self
+            .links
+            .all()
+            .into_iter()
+            .filter(|other| other.status().is_some_and(|status| status.records != digest));
 
         // Nodes that are behind may have connected before this one.
-        for link in core::iter::once(Arc::clone(link)).chain(late) {
+        for link in core::iter::once(Arc::clone(link)).chain(behind) {
             // The attestation of many records takes several messages.
             for _ in 0..MAX_EXCHANGES {
-                let asked = self.query(link.index());
+                let query_before = self.query(link.index());
                 if let Err(reason) = self.exchange_records(&link).await {
                     log::warn!(
                         node = link.index(),
@@ -201,7 +213,7 @@ impl Governance {
                         "failed to exchange governance records"
                     );
                 }
-                if self.query(link.index()) == asked {
+                if self.query(link.index()) == query_before {
                     break;
                 }
             }
@@ -211,20 +223,24 @@ impl Governance {
     /// Returns whether a node's newest attestation has every record applied here, and mentions the
     /// pending ones.
     fn has_attested(&self, node: u16) -> bool {
-        let (own, said) = (self.policies.records(), self.attestation_of(node));
-        let waiting = own.waiting(&Moment::of_wall(clock::now_ms()));
-        said.is_some_and(|said| {
-            replicated(&own).all(|(id, _)| match waiting.contains(&id) {
-                true => said.mentions(&id),
-                false => said.entries.contains_key(&id),
-            })
+        let Some(attestation) = self.attestation_of(node) else {
+            return false;
+        };
+        let records = self.records();
+        let waiting = records.waiting(&now());
+        replicated(&records).all(|(id, _)| {
+            if waiting.contains(&id) {
+                attestation.mentions(&id)
+            } else {
+                attestation.entries.contains_key(&id)
+            }
         })
     }
 
     /// Exchanges records once in each direction. Returns the node's new records digest.
     async fn exchange_records(self: &Arc<Self>, link: &Arc<Link>) -> Result<Bytes, String> {
-        let told = self.fetch_records(link).await?;
-        self.accept_records(&told).await.map_err(|failure| failure.message)?;
+        let received = self.fetch_records(link).await?;
+        self.accept_records(&received).await.map_err(|failure| failure.message)?;
         give_records(link, self.missing_records(link)).await
     }
 
@@ -235,34 +251,41 @@ impl Governance {
         let query = v1::RecordsQuery { have: have.collect() };
         let query = coordinator_frame::Body::RecordsQuery(query);
         match link.call(query, RECORDS_TIMEOUT).await.map_err(|error| error.to_string())? {
-            node_frame::Body::Records(told) => Ok(told),
+            node_frame::Body::Records(records) => Ok(records),
             _ => Err("unexpected response type".to_owned()),
         }
     }
 
     /// Returns the next records that a node lacks, with the certificates of the versions.
     fn missing_records(&self, link: &Link) -> v1::Records {
-        let said = self.attestation_of(link.index());
-        let lacks = |id: &RecordId| !said.as_ref().is_some_and(|said| said.mentions(id));
+        let records = self.records();
+        let attestation = self.attestation_of(link.index());
+        let lacks = |id: &RecordId| {
+            attestation.as_ref().is_none_or(|attestation| !attestation.mentions(id))
+        };
+
         // Additions that the node cannot accept yet would fill every message.
-        let plausible = self.attestations().plausible(&self.book());
+        let plausible = self.attestations().plausible(&records);
         let confirmed = plausible.confirmed_additions(self.cluster.threshold, lacks);
         let confirmed: BTreeSet<RecordId> = confirmed.into_iter().collect();
-        let own = self.policies.records();
-        let missing = replicated(&own).filter(|(id, record)| match record.address_kind() {
+        let missing = replicated(&records).filter(|(id, record)| match record.address_kind() {
             None | Some(RecordKind::Removal) => lacks(id),
             Some(RecordKind::Addition) => confirmed.contains(id),
         });
+
         // A freeze must not wait for the history before it.
-        let unlifted: BTreeSet<RecordId> = own.unlifted_freezes().collect();
+        let unlifted: BTreeSet<RecordId> = records.unlifted_freezes().collect();
         let (freezes, others): (Vec<_>, Vec<_>) =
             missing.partition(|(id, _)| unlifted.contains(id));
         let mut bundle = self.bundle(freezes.into_iter().chain(others));
 
         let documents = bundle.records.iter().map(|record| &record.document[..]);
-        let owed = own.certificates(documents, &Moment::of_wall(clock::now_ms()));
-        let owed = owed.into_iter().take(MAX_CERTIFICATES);
-        bundle.testimonies.extend(owed.map(|it| Bytes::from(it.encode())));
+        let certificates =
+            records.certificates(documents, &now()).into_iter().take(MAX_CERTIFICATES);
+        // The wire field `testimonies` carries both attestations and certificates.
+        bundle
+            .testimonies
+            .extend(certificates.map(|certificate| Bytes::from(certificate.encode())));
         bundle
     }
 
@@ -271,63 +294,64 @@ impl Governance {
         &self,
         wanted: impl Iterator<Item = (RecordId, &'a GovernanceRecord)>,
     ) -> v1::Records {
-        let said = self.attestations();
-        let mut attestations: Vec<Bytes> = said.main().map(|said| said.encode().into()).collect();
-        let used: usize = attestations.iter().map(Bytes::len).sum();
+        let attestations = self.attestations();
+        let mut encoded: Vec<Bytes> =
+            attestations.main().map(|attestation| attestation.encode().into()).collect();
+        let used: usize = encoded.iter().map(Bytes::len).sum();
         let capacity = MESSAGE_BYTES.saturating_sub(used).max(MESSAGE_BYTES / 2);
-        let mut batch = AttestedBatch::new(&said, capacity);
-        let records = wanted.map_while(|(id, record)| {
+
+        let mut batch = AttestedBatch::new(&attestations, capacity);
+        let mut records = Vec::new();
+        for (id, record) in wanted {
             let record = v1::Record::from(record);
-            batch.add(&id, record.encoded_len()).then_some(record)
-        });
-        let records = records.collect();
-        attestations.extend(batch.pages().map(Bytes::from));
-        v1::Records { records, testimonies: attestations }
+            if !batch.add(&id, record.encoded_len()) {
+                break;
+            }
+            records.push(record);
+        }
+
+        encoded.extend(batch.pages().map(Bytes::from));
+        v1::Records { records, testimonies: encoded }
+    }
+
+    /// Keeps a message's attestations that are the newest of their nodes. Returns those together
+    /// with all that were known.
+    fn merge_attestations(&self, message: &v1::Records) -> Vec<Arc<GovernanceAttestation>> {
+        let latest_ms = clock::now_ms().saturating_add(MAX_SKEW_MS);
+        let mut received = attestations(message, &self.cluster);
+        // An attestation dated ahead by a wrong clock would hide all later ones.
+        received.retain(|attestation| attestation.said_ms <= latest_ms);
+
+        let records = self.records();
+        let newest = &mut self.replication.lock().attestations;
+        newest.merge(&received);
+        newest.drop_distant_pages(&records);
+        // A node that has lost its store attests less than it did. Its older attestations stay
+        // true.
+        newest.iter().chain(received.iter()).cloned().collect()
     }
 
     /// Accepts the records that enough nodes attest, as of the attested times, and the versions that
-    /// have a certificate. Returns the number of new records.
+    /// have a certificate.
     ///
     /// # Errors
     /// A store failure.
     pub(super) async fn accept_records(
         self: &Arc<Self>,
-        told: &v1::Records,
-    ) -> Result<usize, Failure> {
-        let latest_ms = clock::now_ms().saturating_add(MAX_SKEW_MS);
-        let mut said = attestations(told, &self.cluster);
-        // An attestation dated ahead by a wrong clock would hide all later ones.
-        said.retain(|said| said.said_ms <= latest_ms);
-        let attestations: Vec<Arc<GovernanceAttestation>> = {
-            let book = self.book();
-            let newest = &mut self.replication().attestations;
-            newest.merge(&said);
-            newest.drop_distant_pages(&book);
-            // A node that has lost its store attests less than it did. Its older attestations stay
-            // true.
-            newest.iter().chain(said.iter()).cloned().collect()
-        };
-
-        let shown = told.records.iter().map(GovernanceRecord::try_from);
-        let shown = shown.filter_map(|record| {
-            let warn = |failure: &Failure| {
-                log::warn!(
-                    reason = failure.message,
-                    "skipped a governance record that cannot be decoded"
-                );
-            };
-            record.inspect_err(warn).ok()
-        });
-        let shown: Vec<GovernanceRecord> = shown.collect();
+        message: &v1::Records,
+    ) -> Result<(), Failure> {
+        let attestations = self.merge_attestations(message);
+        let received = decode_records(message);
+        let certificates = certificates(message);
 
         let _one_at_a_time = self.lock_administration().await;
-        let (before, now_ms) = (self.policies.records(), clock::now_ms());
+        let before = self.records();
+        let now_ms = clock::now_ms();
         let now = Moment::of_wall(now_ms);
-        let certificates = certificates(told);
         let replicate = move || {
             let attestations = attestations.iter().map(Arc::as_ref);
             Ok(before.replicate_certified(
-                shown,
+                received,
                 attestations,
                 &certificates,
                 Role::Coordinator,
@@ -349,15 +373,14 @@ impl Governance {
         }
 
         {
-            let known = &mut self.replication().disagreements;
+            let known = &mut self.replication.lock().disagreements;
             let capacity = MAX_DISAGREEMENTS.saturating_sub(known.len());
-            known.extend(
-                result.disagreements.into_iter().take(capacity).map(|one| (one.record, one)),
-            );
+            let new = result.disagreements.into_iter().take(capacity);
+            known.extend(new.map(|disagreement| (disagreement.record, disagreement)));
         }
 
         if result.accepted.is_empty() {
-            return Ok(0);
+            return Ok(());
         }
         self.store_records(result.book, &result.accepted).await?;
         for record in &result.accepted {
@@ -366,8 +389,8 @@ impl Governance {
 
         self.schedule_policy();
         self.deadlines.add(now_ms, Wake::AllRequests);
-        self.deadlines.add(self.freeze_state().lifts_ms.max(now_ms), Wake::AllRequests);
-        Ok(result.accepted.len())
+        self.reevaluate_when_unfrozen(now_ms);
+        Ok(())
     }
 
     /// Returns the records that the caller lacks, as many as fit, with the nodes' attestations. A
@@ -380,22 +403,26 @@ impl Governance {
         self: &Arc<Self>,
         query: &v1::RecordsQuery,
     ) -> Result<v1::Records, Failure> {
-        let have = quorate_proto::convert::records::record_names(query)?;
+        let mut have: BTreeSet<RecordId> = record_names(query)?.into_iter().collect();
+
         // If the nodes are lost, an export can restore only the records that they have attested.
         let links = self.links.all();
-        let asked = links.iter().map(|link| self.fetch_attestation(link));
-        join_all(asked).await;
-        let own = self.policies.records();
-        let mut have: BTreeSet<RecordId> = have.into_iter().collect();
-        let mut reached = BTreeSet::new();
-        for id in own.replication_order().into_iter().rev() {
-            let kind = own.accepted(&id).and_then(|(record, _)| record.address_kind());
-            if have.contains(&kind.map_or_else(|| export_cursor(&id), |_| id)) {
-                reached.insert(kind);
+        join_all(links.iter().map(|link| self.fetch_attestation(link))).await;
+
+        // From the newest record back: once the caller has one of a kind, it has all earlier ones.
+        let records = self.records();
+        let mut complete_kinds = BTreeSet::new();
+        for id in records.replication_order().into_iter().rev() {
+            let kind = records.accepted(&id).and_then(|(record, _)| record.address_kind());
+            let marker = if kind.is_some() { id } else { export_cursor(&id) };
+            if have.contains(&marker) {
+                complete_kinds.insert(kind);
             }
-            have.extend(reached.contains(&kind).then_some(id));
+            if complete_kinds.contains(&kind) {
+                have.insert(id);
+            }
         }
-        Ok(self.bundle(replicated(&own).filter(|(id, _)| !have.contains(id))))
+        Ok(self.bundle(replicated(&records).filter(|(id, _)| !have.contains(id))))
     }
 
     /// Imports records that an operator has exported, and sends them to the nodes.
@@ -404,80 +431,23 @@ impl Governance {
     /// Those of [`Self::accept_records`].
     pub(crate) async fn import_records(
         self: &Arc<Self>,
-        told: v1::Records,
+        exported: v1::Records,
     ) -> Result<v1::PolicyInfo, Failure> {
-        self.accept_records(&told).await?;
-        let given = self.links.all().into_iter().map(|link| {
-            let told = told.clone();
-            async move {
-                if let Err(error) = give_records(&link, told).await {
+        self.accept_records(&exported).await?;
+
+        let exported = &exported;
+        let deliveries = self.links.all().into_iter().map(|link| async move {
+            if let Err(error) = give_records(&link, exported.clone()).await {
                     log::warn!(node = link.index(), %error, "failed to send governance records to the node");
                 }
-            }
         });
-        join_all(given).await;
+        join_all(deliveries).await;
         self.policy_info(0)
     }
 
-    /// Returns the digest of the coordinator's records.
+    /// Returns the digest of the coordinator's records. Nodes with the same records report the
+    /// same.
     pub(crate) fn records_digest(&self) -> Bytes {
-        Bytes::copy_from_slice(&self.policies.digest())
-    }
-
-    /// Describes how a node's governance state differs from the coordinator's, then what to do.
-    /// Empty if there is no difference.
-    pub(crate) fn differences(&self, status: &v1::NodeStatus) -> Vec<String> {
-        let mut behind = Vec::new();
-        let (ours, theirs) = (self.policy_state(), status.policy.clone().unwrap_or_default());
-        if ours.hash != theirs.hash {
-            let message = match theirs.version {
-                0 => "it has no policy".to_owned(),
-                version if version == ours.version => {
-                    format!("it follows another document of version {version}")
-                }
-                version => format!("it follows policy version {version}, not {}", ours.version),
-            };
-            behind.push(message);
-        }
-
-        let frozen = status.freeze.as_ref().is_some_and(|freeze| freeze.frozen);
-        match (self.freeze_state().frozen, frozen) {
-            (true, false) => behind.push("it does not know that signing is stopped".to_owned()),
-            (false, true) => {
-                behind.push("signing is stopped there by a freeze that was not lifted".to_owned());
-            }
-            _ => {}
-        }
-
-        for ours in self.suspended() {
-            if status.suspended.iter().all(|theirs| theirs.record != ours.record) {
-                behind.push(format!("it lacks a suspension of {}", ours.person));
-            }
-        }
-
-        behind.extend(self.disagreements_with(status.index));
-        behind.extend(self.overdue_certificate(status.index, &theirs));
-        if !behind.is_empty() {
-            let next = "nodes exchange records once a minute; if this lasts, see docs/runbooks/governance-disagreement.md";
-            behind.push(next.to_owned());
-        }
-        behind
-    }
-
-    /// Describes the records that a node has applied and the coordinator has not, one sentence
-    /// each.
-    fn disagreements_with(&self, node: u32) -> Vec<String> {
-        let (own, now) = (self.policies.records(), Moment::of_wall(clock::now_ms()));
-        let mut replication = self.replication();
-        replication.disagreements.retain(|_, one| !own.has_settled(one, &now));
-        let said = || replication.attestations.iter().filter(|it| u32::from(it.node) == node);
-        let all = replication.disagreements.values();
-        all.filter(|one| said().any(|said| said.entries.contains_key(&one.record)))
-            .take(MAX_NAMED)
-            .map(|one| {
-                let (kind, record) = (one.kind.first_line(), one.record);
-                format!("it has applied {kind} {record}, which the coordinator has not accepted")
-            })
-            .collect()
+        Bytes::copy_from_slice(&self.records().digest(&now()))
     }
 }

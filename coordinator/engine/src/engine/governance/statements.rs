@@ -8,17 +8,16 @@ use quorate_policy::{
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Governance;
-use crate::clock;
+use crate::{clock, error::malformed};
+
+/// Validity of a statement drafted by the coordinator, in milliseconds: one day.
+const LIFETIME_MS: u64 = 24 * 3_600_000;
 
 /// Decodes a signed statement of bounded size.
 ///
 /// # Errors
 /// `MALFORMED`.
 pub(in crate::engine) fn decode_statement(bytes: &[u8]) -> Result<SignedStatement, Failure> {
-    let malformed = |message: String| {
-        Failure::new(FailureCode::Malformed, message)
-            .hint("correct the input; resending it unchanged will fail")
-    };
     if bytes.len() > MAX_SIGNED {
         let message = format!("a signed statement has at most {MAX_SIGNED} bytes");
         return Err(malformed(message));
@@ -51,9 +50,6 @@ pub(in crate::engine) fn verify_statement(
         Err(_) => Err(unknown_party()),
     }
 }
-
-/// Validity of a statement drafted by the coordinator, in milliseconds: one day.
-const LIFETIME_MS: u64 = 24 * 3_600_000;
 
 /// Generates the nonce of a statement or a removal.
 ///

@@ -5,36 +5,55 @@
 
 use std::sync::Arc;
 
-use quorate_policy::records::{GovernanceRecord, Moment, book::stops::StopError};
+use quorate_policy::records::{GovernanceRecord, book::stops::StopError};
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
 use super::{
     Governance,
     freeze::ACTION_TIMEOUT,
+    now,
     policies::{INSTALL_TIMEOUT, off_runtime},
 };
 use crate::{
-    clock,
     links::{CallError, Link},
     tasks::join_all,
 };
 
+/// Returns the nodes that lack a record, each with the reason.
+pub(super) fn failures(nodes: &[v1::NodePolicy]) -> impl Iterator<Item = (u32, &Failure)> {
+    nodes.iter().filter_map(|node| Some((node.index, node.failure.as_ref()?)))
+}
+
 /// Returns the numbers of the nodes that lack a record.
 pub(super) fn lacking(nodes: &[v1::NodePolicy]) -> Vec<u32> {
-    nodes.iter().filter(|node| node.failure.is_some()).map(|node| node.index).collect()
+    failures(nodes).map(|(index, _)| index).collect()
+}
+
+/// Describes one of the [`failures`].
+pub(super) fn describe_failure((index, failure): (u32, &Failure)) -> String {
+    format!("node {index} lacks it: {}", failure.message)
 }
 
 /// Describes the nodes that have not stored a stop. One that answers `CONFLICT` has stored it.
 fn undelivered(nodes: &[v1::NodePolicy]) -> impl Iterator<Item = String> {
-    nodes.iter().filter_map(|node| {
-        let failure = node.failure.as_ref().filter(|it| it.code() != FailureCode::Conflict)?;
-        Some(format!("node {} lacks it: {}", node.index, failure.message))
-    })
+    failures(nodes)
+        .filter(|(_, failure)| failure.code() != FailureCode::Conflict)
+        .map(describe_failure)
 }
 
 /// Converts the reason why a stop is not in force into a failure for the caller.
 pub(super) fn stop_failure(error: StopError) -> Failure {
     Failure::new(FailureCode::Conflict, error.to_string()).hint(error.hint())
+}
+
+/// Builds the answer of a node that did not take a record. `None` is a response of the wrong type.
+pub(super) fn failed_answer(link: &Link, error: Option<CallError>) -> v1::NodePolicy {
+    let failure = match error {
+        None => Failure::new(FailureCode::Malformed, CallError::WrongKind.to_string()),
+        Some(CallError::Refused(failure, _)) => *failure,
+        Some(error) => Failure::new(FailureCode::TimedOut, error.to_string()),
+    };
+    v1::NodePolicy { index: link.index().into(), state: None, failure: Some(failure) }
 }
 
 /// Sends a stop to one node. The answer has a failure unless the stop is in force there.
@@ -51,42 +70,40 @@ async fn send_stop(link: &Link, record: &GovernanceRecord) -> v1::NodePolicy {
         }
     };
 
-    let (state, failure) = match answer.await {
-        Ok(node_frame::Body::PolicyState(state)) => (Some(state), None),
-        Ok(node_frame::Body::FreezeState(_)) => (None, None),
-        Ok(_) => {
-            (None, Some(Failure::new(FailureCode::Malformed, CallError::WrongKind.to_string())))
-        }
-        Err(CallError::Refused(failure, _)) => (None, Some(*failure)),
-        Err(error) => (None, Some(Failure::new(FailureCode::TimedOut, error.to_string()))),
+    let state = match answer.await {
+        Ok(node_frame::Body::PolicyState(state)) => Some(state),
+        Ok(node_frame::Body::FreezeState(_)) => None,
+        Ok(_) => return failed_answer(link, None),
+        Err(error) => return failed_answer(link, Some(error)),
     };
-    v1::NodePolicy { index: u32::from(link.index()), state, failure }
+    v1::NodePolicy { index: link.index().into(), state, failure: None }
 }
 
 /// Checks that fewer than `threshold` nodes lack a stop.
 fn check_coverage(nodes: &[v1::NodePolicy], threshold: usize) -> Result<(), Failure> {
-    let failures = || nodes.iter().filter_map(|node| Some((node.index, node.failure.as_ref()?)));
-    if failures().count() < threshold {
+    let lacking = failures(nodes).count();
+    if lacking < threshold {
         return Ok(());
     }
+
     let holders = nodes.iter().filter(|node| node.failure.is_none());
     let holders: Vec<String> = holders.map(|node| format!("node {}", node.index)).collect();
     let holders = if holders.is_empty() { "no node".to_owned() } else { holders.join(", ") };
     let message = format!(
-        "the stop is in force at the coordinator and at {holders}, but {} nodes lack it and {threshold} can sign",
-        failures().count()
+        "the stop is in force at the coordinator and at {holders}, but {lacking} nodes lack it and {threshold} can sign"
     );
+
     // Nodes answer `CONFLICT` for an ended stop. Too few of them must not cause endless new stops.
-    let ended = failures().filter(|(_, failure)| failure.code() == FailureCode::Conflict);
-    let (code, hint) = match ended.count() >= threshold {
-        true => (FailureCode::Conflict, "it has ended at those nodes; sign a new one"),
-        false => (
-            FailureCode::Unavailable,
+    let ended = failures(nodes).filter(|(_, failure)| failure.code() == FailureCode::Conflict);
+    let failure = if ended.count() >= threshold {
+        Failure::new(FailureCode::Conflict, message)
+            .hint("it has ended at those nodes; sign a new one")
+    } else {
+        Failure::new(FailureCode::Unavailable, message).hint(
             "send it again when those nodes are back, or deliver it on their hosts with `quorate node order`",
-        ),
+        )
     };
-    let reasons = failures().map(|(index, it)| format!("node {index} lacks it: {}", it.message));
-    Err(Failure::new(code, message).reasons(reasons).hint(hint))
+    Err(failure.reasons(failures(nodes).map(describe_failure)))
 }
 
 impl Governance {
@@ -106,23 +123,26 @@ impl Governance {
         if record.address_kind().is_none() {
             self.check_stop(&record).await?;
         }
+
         let links = self.links.all();
         let answers = links.iter().map(|link| send_stop(link, &record));
         let nodes = self.with_absent_nodes(join_all(answers).await);
-        self.check_stop(&record).await.map_err(|it| it.reasons(undelivered(&nodes)))?;
+
+        self.check_stop(&record).await.map_err(|failure| failure.reasons(undelivered(&nodes)))?;
         check_coverage(&nodes, usize::from(self.cluster.threshold))?;
         Ok(nodes)
     }
 
     async fn check_stop(&self, record: &Arc<GovernanceRecord>) -> Result<(), Failure> {
-        let (book, record) = (self.book(), Arc::clone(record));
-        let now = Moment::of_wall(clock::now_ms());
-        off_runtime(move || book.check_stop(&record, &now).map_err(stop_failure)).await
+        let records = self.records();
+        let record = Arc::clone(record);
+        let now = now();
+        off_runtime(move || records.check_stop(&record, &now).map_err(stop_failure)).await
     }
 
     /// Adds a failure for each node that is neither retired nor among the answers, and sorts them.
     pub(super) fn with_absent_nodes(&self, mut nodes: Vec<v1::NodePolicy>) -> Vec<v1::NodePolicy> {
-        let retired = self.book().retired_nodes(&Moment::of_wall(clock::now_ms()));
+        let retired = self.records().retired_nodes(&now());
         for node in self.cluster.nodes.iter().filter(|node| !retired.contains(&node.index)) {
             let index = u32::from(node.index);
             if nodes.iter().all(|answer| answer.index != index) {

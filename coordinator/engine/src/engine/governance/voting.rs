@@ -18,7 +18,7 @@ use quorate_coordinator_store::log;
 use quorate_policy::{
     governance::Change,
     records::{
-        Moment, RecordId,
+        RecordId,
         book::voting::HeldVersion,
         certificate::{Certificate, Voters},
     },
@@ -26,7 +26,11 @@ use quorate_policy::{
 use quorate_proto::v1::{self, Ballot, BallotQuery, Failure, FailureCode, node_query, node_reply};
 use tokio::{sync::oneshot, task::JoinHandle};
 
-use super::{Governance, replication::give_records};
+use super::{
+    Governance, now,
+    replication::give_records,
+    stops::{describe_failure, failures},
+};
 use crate::{clock, links::Link, tasks::join_all};
 
 /// The pause between rounds while any party holds a version.
@@ -61,8 +65,12 @@ pub(super) type Exchanges = BTreeMap<u16, Exchange>;
 /// The version that each node holds.
 pub(super) type HeldVersions = BTreeMap<u32, RecordId>;
 
-fn now() -> Moment {
-    Moment::of_wall(clock::now_ms())
+/// A version for which a quorum would vote now.
+struct ReadyQuorum {
+    version: RecordId,
+    /// The policy in force, which the version follows.
+    base: RecordId,
+    voters: Vec<Arc<Link>>,
 }
 
 fn record_id(bytes: &[u8]) -> Option<RecordId> {
@@ -75,8 +83,9 @@ fn policy_of(link: &Link) -> v1::PolicyState {
 }
 
 /// Returns a node's ballot, with its vote if `vote_for` names a version.
-async fn ask_ballot(link: &Arc<Link>, vote_for: &[u8]) -> Option<(Arc<Link>, Ballot)> {
-    let query = BallotQuery { vote_for: Bytes::copy_from_slice(vote_for) };
+async fn ask_ballot(link: &Arc<Link>, vote_for: Option<RecordId>) -> Option<(Arc<Link>, Ballot)> {
+    let vote_for = vote_for.map(|version| Bytes::copy_from_slice(version.as_bytes()));
+    let query = BallotQuery { vote_for: vote_for.unwrap_or_default() };
     match link.query(node_query::Kind::Ballot(query), BALLOT_TIMEOUT).await {
         Ok(node_reply::Kind::Ballot(ballot)) => Some((Arc::clone(link), ballot)),
         _ => None,
@@ -84,12 +93,13 @@ async fn ask_ballot(link: &Arc<Link>, vote_for: &[u8]) -> Option<(Arc<Link>, Bal
 }
 
 impl Governance {
+    /// Returns the version that waits for its certificate here.
     fn held(&self) -> Option<HeldVersion> {
-        self.book().held(&now())
+        self.records().held(&now())
     }
 
     fn voters(&self) -> Voters {
-        self.book().voters(&now())
+        self.records().voters(&now())
     }
 
     /// Runs rounds until shutdown, whenever a party holds a version or lags behind.
@@ -105,7 +115,8 @@ impl Governance {
     /// Brings the nodes that differ up to date, and certifies a version if a quorum is ready.
     pub(super) async fn run_round(self: &Arc<Self>) {
         let mut exchanges = self.voting.lock().await;
-        let (own, links) = (self.policy_state(), self.links.all());
+        let own = self.policy_state();
+        let links = self.links.all();
         let is_open = |link: &Arc<Link>| {
             let theirs = policy_of(link);
             theirs.pending_version > 0 || theirs.hash != own.hash
@@ -129,10 +140,12 @@ impl Governance {
         exchanges: &mut Exchanges,
     ) {
         let own = self.records_digest();
-        let differs = |link: &Arc<Link>| link.status().is_some_and(|status| status.records != own);
         let mut started = Vec::new();
-        for link in links.iter().filter(|link| differs(link)) {
-            let digests = [own.clone(), link.status().unwrap_or_default().records.clone()];
+        for link in links {
+            let digests = match link.status() {
+                Some(status) if status.records != own => [own.clone(), status.records.clone()],
+                _ => continue,
+            };
             if exchanges.get(&link.index()).is_some_and(|last| last.covers(&digests)) {
                 continue;
             }
@@ -152,12 +165,13 @@ impl Governance {
 
     /// Returns whether a version has taken effect.
     async fn try_certifying(self: &Arc<Self>, links: &[Arc<Link>]) -> bool {
-        let Some((mut certificate, version, ready)) = self.ready_quorum(links).await else {
+        let Some(ReadyQuorum { version, base, voters }) = self.ready_quorum(links).await else {
             return false;
         };
-        let Some(record) = self.record_of(version, &ready).await else { return false };
+        let Some(record) = self.record_of(version, &voters).await else { return false };
 
-        let votes = join_all(ready.iter().map(|link| ask_ballot(link, version.as_bytes()))).await;
+        let mut certificate = Certificate::new(version, base);
+        let votes = join_all(voters.iter().map(|link| ask_ballot(link, Some(version)))).await;
         for (link, ballot) in votes.into_iter().flatten() {
             if let Ok(vote) = ballot.vote[..].try_into() {
                 certificate.add_vote(link.index(), vote);
@@ -179,15 +193,11 @@ impl Governance {
         true
     }
 
-    /// Returns a version for which a quorum would vote now, with an empty certificate and those
-    /// voters (invariants 1 and 2).
-    async fn ready_quorum(
-        &self,
-        links: &[Arc<Link>],
-    ) -> Option<(Certificate, RecordId, Vec<Arc<Link>>)> {
+    /// Looks at the voters' ballots without asking for a vote (invariants 1 and 2).
+    async fn ready_quorum(&self, links: &[Arc<Link>]) -> Option<ReadyQuorum> {
         let Voters { nodes, quorum } = self.voters();
         let voters = links.iter().filter(|link| nodes.contains(&link.index()));
-        let ballots = join_all(voters.map(|link| ask_ballot(link, &[]))).await;
+        let ballots = join_all(voters.map(|link| ask_ballot(link, None))).await;
 
         let held = ballots.iter().flatten().filter_map(|(link, ballot)| {
             Some((u32::from(link.index()), record_id(&ballot.version)?))
@@ -200,17 +210,17 @@ impl Governance {
         for (link, ballot) in ballots.into_iter().flatten() {
             let may_vote = ballot.has_voted || ballot.is_tightening || !holds_veto;
             let is_ready = may_vote && ballot.is_due && ballot.base == base.as_bytes()[..];
-            if let Some(version) = record_id(&ballot.version).filter(|_| is_ready) {
+            if is_ready && let Some(version) = record_id(&ballot.version) {
                 ready.entry(version).or_default().push(link);
             }
         }
         let (version, voters) = ready.into_iter().find(|(_, voters)| voters.len() >= quorum)?;
-        Some((Certificate::new(version, base), version, voters))
+        Some(ReadyQuorum { version, base, voters })
     }
 
     /// Returns a version's record. The coordinator lacks it if it holds a rival.
     async fn record_of(&self, version: RecordId, holders: &[Arc<Link>]) -> Option<v1::Record> {
-        if let Some((record, _)) = self.book().accepted(&version) {
+        if let Some((record, _)) = self.records().accepted(&version) {
             return Some(record.into());
         }
         let answers = join_all(holders.iter().map(|link| self.fetch_records(link))).await;
@@ -230,12 +240,14 @@ impl Governance {
         mut nodes: Vec<v1::NodePolicy>,
     ) -> Result<Vec<v1::NodePolicy>, Failure> {
         self.check_not_replaced(version)?;
-        for link in
-            self.links.all().iter().filter(|it| policy_of(it).hash == version.as_bytes()[..])
-        {
-            let index = u32::from(link.index());
-            nodes.retain(|answer| answer.index != index);
-            nodes.push(v1::NodePolicy { index, state: Some(policy_of(link)), failure: None });
+
+        for link in self.links.all() {
+            let state = policy_of(&link);
+            if state.hash == version.as_bytes()[..] {
+                let index = u32::from(link.index());
+                nodes.retain(|answer| answer.index != index);
+                nodes.push(v1::NodePolicy { index, state: Some(state), failure: None });
+            }
         }
         nodes.sort_by_key(|answer| answer.index);
 
@@ -247,9 +259,12 @@ impl Governance {
 
     /// Refuses a version that a rival has replaced, and says whether the rival has taken effect.
     pub(super) fn check_not_replaced(&self, id: RecordId) -> Result<(), Failure> {
-        let book = self.book();
-        let known = book.versions().iter().find(|known| known.hash.as_bytes() == id.as_bytes());
-        let Some(lost) = known.filter(|_| book.vetoed().contains(&id)) else { return Ok(()) };
+        let records = self.records();
+        let known = records.versions().iter().find(|known| known.hash.as_bytes() == id.as_bytes());
+        let lost = match known {
+            Some(known) if records.vetoed().contains(&id) => known,
+            _ => return Ok(()),
+        };
 
         let version = lost.version;
         if self.policy_state().version < version {
@@ -266,30 +281,36 @@ impl Governance {
 
     /// Returns the number of this version if it is the newest, and a tightening.
     pub(super) fn newest_tightening(&self, id: RecordId) -> Option<u64> {
-        let book = self.book();
-        let newest = book.newest().filter(|it| it.hash().as_bytes() == id.as_bytes())?;
-        Some(newest.document().version()).filter(|it| *it > 1 && newest.change() == Change::Tighten)
+        let records = self.records();
+        let newest = records.newest()?;
+        let version = newest.document().version();
+        let is_tightening = version > 1 && newest.change() == Change::Tighten;
+        if is_tightening && newest.hash().as_bytes() == id.as_bytes() {
+            Some(version)
+        } else {
+            None
+        }
     }
 
     /// Checks that the newest version can no longer lose, and that too few nodes lack it to sign.
     fn check_tightening_holds(&self, nodes: &[v1::NodePolicy]) -> Result<(), Failure> {
-        let lacking = || nodes.iter().filter_map(|node| Some((node.index, node.failure.as_ref()?)));
         let Voters { nodes: voters, quorum } = self.voters();
-        let has_it = |voter: &&u16| lacking().all(|(index, _)| index != u32::from(**voter));
+        let has_it = |voter: &&u16| failures(nodes).all(|(index, _)| index != u32::from(**voter));
         let is_decided = self
             .held()
             .is_none_or(|held| !held.is_due && voters.iter().filter(has_it).count() >= quorum);
+        if is_decided && failures(nodes).count() < self.cluster.threshold.into() {
+            return Ok(());
+        }
 
-        let message = match is_decided {
-            true if lacking().count() < self.cluster.threshold.into() => return Ok(()),
-            true => {
-                "the tightening is decided, but the nodes that lack it can still sign".to_owned()
-            }
-            false => format!(
+        let message = if is_decided {
+            "the tightening is decided, but the nodes that lack it can still sign".to_owned()
+        } else {
+            format!(
                 "the tightening is stored, but it needs {quorum} quota holders, and another version can still take effect"
-            ),
+            )
         };
-        let reasons = lacking().map(|(index, it)| format!("node {index} lacks it: {}", it.message));
+        let reasons = failures(nodes).map(describe_failure);
         Err(Failure::new(FailureCode::Unavailable, message).reasons(reasons).hint(
             "start those nodes and send it again; if they are lost, see docs/runbooks/governance-disagreement.md",
         ))
@@ -297,7 +318,10 @@ impl Governance {
 
     /// Describes the votes that this version lacks, if it is due and has no certificate.
     pub(super) fn missing_votes(&self, version: &[u8]) -> Option<String> {
-        self.held().filter(|held| held.is_due && held.id.as_bytes()[..] == *version)?;
+        let held = self.held()?;
+        if !held.is_due || held.id.as_bytes()[..] != *version {
+            return None;
+        }
         Some(format!("the votes of {} quota holders", self.voters().quorum))
     }
 
@@ -307,9 +331,10 @@ impl Governance {
         node: u32,
         theirs: &v1::PolicyState,
     ) -> Option<String> {
-        let is_overdue =
-            |held: &HeldVersion| held.due_ms.saturating_add(OVERDUE_MS) < clock::now_ms();
-        self.held().filter(|held| is_overdue(held) && theirs.pending_version > 0)?;
+        let is_overdue = self.held()?.due_ms.saturating_add(OVERDUE_MS) < clock::now_ms();
+        if !is_overdue || theirs.pending_version == 0 {
+            return None;
+        }
 
         let held = self.held_by_voters.lock().clone();
         let document = match held.get(&node) {

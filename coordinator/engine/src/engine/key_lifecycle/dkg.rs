@@ -7,6 +7,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
     sync::Arc,
     time::Duration,
 };
@@ -50,10 +51,6 @@ const NAME_BYTES: usize = 64;
 /// The progress messages for the caller of `CreateKey`.
 pub(crate) type Progress = mpsc::Receiver<v1::DkgProgress>;
 
-fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
-    Failure::new(code, message).hint(hint)
-}
-
 /// Returns the id of the request that started a key generation.
 const fn request_id_of(row: &KeyRow) -> RequestId {
     RequestId::from_bytes(row.request_id)
@@ -73,19 +70,20 @@ impl KeyLifecycle {
     /// `UNKNOWN` if there is no such import, or it was aborted.
     pub(crate) fn relay_import(&self, message: &v1::ImportMessage) -> Result<(), Failure> {
         let request_id = protocol::request_id("request_id", &message.request_id).ok();
-        let row = request_id.and_then(|id| self.ceremonies.rows().get(&id).cloned());
-        let row = row.filter(|row| row.imported && row.stage != KeyStage::Aborted);
-        let row = row.ok_or_else(|| {
-            let what = "no such import is in progress";
-            refuse(FailureCode::Unknown, what, "start a new import")
-        })?;
+        let row = match request_id.and_then(|id| self.ceremonies.rows().get(&id).cloned()) {
+            Some(row) if row.imported && row.stage != KeyStage::Aborted => row,
+            _ => {
+                return Err(Failure::new(FailureCode::Unknown, "no such import is in progress")
+                    .hint("start a new import"));
+            }
+        };
         if row.stage != KeyStage::Running {
             return Ok(());
         }
+
         for index in self.committee(&row) {
             let body = coordinator_frame::Body::ImportMessage(message.clone());
-            let told = self.links.get(index).map(|link| link.tell(body));
-            if !matches!(told, Some(Ok(()))) {
+            if self.links.get(index).is_none_or(|link| link.tell(body).is_err()) {
                 log::warn!(node = index, "failed to relay an import message");
             }
         }
@@ -104,17 +102,9 @@ impl KeyLifecycle {
         let row = self.read_key_request(&request)?;
         let _one_at_a_time = self.governance.lock_administration().await;
         self.abort_abandoned(&row.name).await;
-        let taken = self
-            .ceremonies
-            .rows()
-            .values()
-            .any(|other| other.name == row.name && other.stage != KeyStage::Aborted);
-        if taken {
-            return Err(refuse(
-                FailureCode::Conflict,
-                "a key of this name exists",
-                "choose another name",
-            ));
+        if self.ceremonies.is_name_taken(&row.name) {
+            return Err(Failure::new(FailureCode::Conflict, "a key of this name exists")
+                .hint("choose another name"));
         }
 
         let numbers = self.committee(&row);
@@ -123,11 +113,8 @@ impl KeyLifecycle {
         if !absent.is_empty() {
             let message =
                 format!("all its nodes must be connected to make a key; missing: {absent:?}");
-            return Err(refuse(
-                FailureCode::Unavailable,
-                message,
-                "start the missing nodes, then try again",
-            ));
+            return Err(Failure::new(FailureCode::Unavailable, message)
+                .hint("start the missing nodes, then try again"));
         }
 
         self.store.add_key(row.clone()).await.map_err(from_store)?;
@@ -143,23 +130,22 @@ impl KeyLifecycle {
             numbers.iter().filter_map(|index| self.links.get(*index)).collect();
         let boots = members.iter().map(|link| (link.index(), *link.boot_id())).collect();
         let progress_queue = self.ceremonies.open(request_id_of(&row), boots);
-        let (out, progress) = mpsc::channel(PROGRESS_QUEUE);
-        let deadline = self.config.links.dkg_timeout;
+        let (caller, progress) = mpsc::channel(PROGRESS_QUEUE);
         for link in members {
             self.start_on(link, &row, request.import.clone());
         }
 
-        self.tasks.spawn(Arc::clone(self).run_ceremony(
-            Ceremony::new(row, out),
-            progress_queue,
-            Some(deadline),
-        ));
+        let ceremony = Ceremony::new(row, caller);
+        let timeout = Some(self.config.links.dkg_timeout);
+        self.tasks.spawn(Arc::clone(self).run_ceremony(ceremony, progress_queue, timeout));
         Ok(progress)
     }
 
+    /// Validates a request for a key, and returns the row of its generation.
     fn read_key_request(&self, request: &v1::CreateKeyRequest) -> Result<KeyRow, Failure> {
-        let malformed =
-            |message: &str| refuse(FailureCode::Malformed, message, "correct it and try again");
+        let malformed = |message: &str| {
+            Failure::new(FailureCode::Malformed, message).hint("correct it and try again")
+        };
 
         let allowed = |byte: u8| {
             byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._:-".contains(&byte)
@@ -196,10 +182,11 @@ impl KeyLifecycle {
         let mut request_id = [0; 32];
         // The id starts with the time, because a node restored from a backup refuses generations
         // requested before the restore.
-        let (made, fresh) = request_id.split_at_mut(8);
-        made.copy_from_slice(&clock::now_ms().to_be_bytes());
-        getrandom::fill(fresh).map_err(|_| {
-            refuse(FailureCode::Unavailable, "failed to generate a request id", "try again")
+        let (time, random) = request_id.split_at_mut(8);
+        time.copy_from_slice(&clock::now_ms().to_be_bytes());
+        getrandom::fill(random).map_err(|_| {
+            Failure::new(FailureCode::Unavailable, "failed to generate a request id")
+                .hint("try again")
         })?;
 
         Ok(KeyRow {
@@ -221,10 +208,12 @@ impl KeyLifecycle {
         &self,
         mut nodes: impl Iterator<Item = u16>,
     ) -> Result<(), Failure> {
-        nodes.find(|node| self.links.is_retired(*node)).map_or(Ok(()), |node| {
+        if let Some(node) = nodes.find(|node| self.links.is_retired(*node)) {
             let message = format!("node {node} is retired");
-            Err(refuse(FailureCode::Denied, message, "name the nodes explicitly, without it"))
-        })
+            return Err(Failure::new(FailureCode::Denied, message)
+                .hint("name the nodes explicitly, without it"));
+        }
+        Ok(())
     }
 
     /// Validates the requested node numbers. Returns them ascending, or empty for all nodes.
@@ -236,15 +225,16 @@ impl KeyLifecycle {
         };
         match numbers {
             Some(numbers) if numbers.len() == asked.len() && numbers.iter().all(known) => {
-                let all = numbers.len() == self.links.roster().len();
-                let numbers = if all { BTreeSet::new() } else { numbers };
+                if numbers.len() == self.links.roster().len() {
+                    return Ok(Vec::new());
+                }
                 Ok(numbers.into_iter().collect())
             }
-            _ => Err(refuse(
+            _ => Err(Failure::new(
                 FailureCode::Malformed,
                 "the nodes must be distinct numbers of the cluster file",
-                "correct it and try again",
-            )),
+            )
+            .hint("correct it and try again")),
         }
     }
 
@@ -273,34 +263,35 @@ impl KeyLifecycle {
             .collect::<Option<Vec<_>>>();
         members.and_then(|members| Roster::new(members).ok()).ok_or_else(|| {
             let message = "the nodes of the key are not in the cluster file";
-            refuse(FailureCode::Internal, message, "see the cluster file")
+            Failure::new(FailureCode::Internal, message).hint("see the cluster file")
         })
     }
 
+    /// Starts a generation's session on one node, in the background.
     fn start_on(self: &Arc<Self>, link: Arc<Link>, row: &KeyRow, import: Option<v1::Import>) {
-        let deadline_ms = self.config.links.round_timeout_ms();
         let start = v1::StartDkg {
             name: row.name.clone(),
             scheme: row.scheme.clone(),
             threshold: u32::from(row.threshold),
             request_id: Bytes::copy_from_slice(&row.request_id),
             attempt: 0,
-            deadline_ms,
+            deadline_ms: self.config.links.round_timeout_ms(),
             nodes: row.nodes.iter().copied().map(u32::from).collect(),
             import,
         };
 
-        let (lifecycle, request_id) = (Arc::clone(self), start.request_id.clone());
+        let lifecycle = Arc::clone(self);
+        let request_id = start.request_id.clone();
         self.tasks.spawn(async move {
             // A successful answer is routed like any other progress message.
             if let Err(error) =
                 link.call(coordinator_frame::Body::StartDkg(start), NODE_TIMEOUT).await
             {
-                let failure = refuse(
+                let failure = Failure::new(
                     FailureCode::Unavailable,
                     format!("node {}: {error}", link.index()),
-                    "see its log",
-                );
+                )
+                .hint("see its log");
                 let aborted = v1::DkgProgress {
                     request_id,
                     failure: Some(failure),
@@ -311,22 +302,25 @@ impl KeyLifecycle {
         });
     }
 
+    /// Drives a generation until its key is active or it is aborted. A resumed generation has no
+    /// timeout.
     async fn run_ceremony(
         self: Arc<Self>,
         mut ceremony: Ceremony,
         mut progress_queue: mpsc::Receiver<NodeProgress>,
-        deadline: Option<Duration>,
+        timeout: Option<Duration>,
     ) {
         let request_id = request_id_of(&ceremony.row);
         let end = async {
-            match deadline {
-                Some(deadline) => tokio::time::sleep(deadline).await,
+            match timeout {
+                Some(timeout) => tokio::time::sleep(timeout).await,
                 None => std::future::pending().await,
             }
         };
         tokio::pin!(end);
+
         // The dealer of an import is its caller. A resumed generation has no caller.
-        let has_dealer = ceremony.row.imported && deadline.is_some();
+        let has_dealer = ceremony.row.imported && timeout.is_some();
         let caller_gone = ceremony.caller_gone();
         let dealer_gone = async {
             caller_gone.await;
@@ -336,8 +330,8 @@ impl KeyLifecycle {
 
         let result = loop {
             match self.advance_ceremony(&mut ceremony).await {
-                Ok(true) => break Ok(()),
-                Ok(false) => {}
+                Ok(ControlFlow::Break(())) => break Ok(()),
+                Ok(ControlFlow::Continue(())) => {}
                 Err(failure) => break Err(failure),
             }
             tokio::select! {
@@ -345,11 +339,12 @@ impl KeyLifecycle {
                 () = &mut end => break Err(self.timeout_failure(&ceremony)),
                 () = &mut dealer_gone, if has_dealer && ceremony.parts.is_empty() => {
                     let message = "the dealer disconnected during the import";
-                    break Err(refuse(FailureCode::Aborted, message, "import the key again"));
+                    let failure = Failure::new(FailureCode::Aborted, message);
+                    break Err(failure.hint("import the key again"));
                 }
-                said = progress_queue.recv() => {
+                received = progress_queue.recv() => {
                     // The key was recovered from the nodes' history in the meantime.
-                    let Some((index, progress)) = said else { return };
+                    let Some((index, progress)) = received else { return };
                     if let Err(failure) = self.record_dkg_progress(&mut ceremony, index, progress).await {
                         break Err(failure);
                     }
@@ -373,11 +368,8 @@ impl KeyLifecycle {
             .collect();
         let message =
             format!("the key generation timed out; no certificate part from nodes {missing:?}");
-        refuse(
-            FailureCode::TimedOut,
-            message,
-            "these nodes may be waiting for a peer: check the logs of all members, then create a new key",
-        )
+        let hint = "these nodes may be waiting for a peer: check the logs of all members, then create a new key";
+        Failure::new(FailureCode::TimedOut, message).hint(hint)
     }
 
     /// Records a node's progress. An abort before the node has sent its certificate part ends the
@@ -424,60 +416,30 @@ impl KeyLifecycle {
 
         let failure = progress.failure.unwrap_or_default();
         let message = format!("node {index} aborted: {}", failure.message);
-        let mut told = Failure::new(failure.code(), message)
+        let mut abort = Failure::new(failure.code(), message)
             .hint("check the named nodes, then create a new key");
-        told.culprits = failure.culprits;
-        told.reasons = failure.reasons;
-        Err(told)
+        abort.culprits = failure.culprits;
+        abort.reasons = failure.reasons;
+        Err(abort)
     }
 
-    /// Advances the generation as far as the collected messages allow. Returns true once the key is
+    /// Advances the generation as far as the collected messages allow. Breaks once the key is
     /// active.
-    async fn advance_ceremony(self: &Arc<Self>, ceremony: &mut Ceremony) -> Result<bool, Failure> {
+    async fn advance_ceremony(
+        self: &Arc<Self>,
+        ceremony: &mut Ceremony,
+    ) -> Result<ControlFlow<()>, Failure> {
         if ceremony.certified.is_none() {
-            let roster = &self.committee_roster(&ceremony.row)?;
-            if ceremony.parts.len() < roster.len() {
-                return Ok(false);
-            }
-            let parts: Vec<&[u8]> = ceremony.parts.values().map(AsRef::as_ref).collect();
-            let certificate = DkgCertificate::from_parts(roster, parts).map_err(|error| {
-                refuse(
-                    FailureCode::Aborted,
-                    format!("the certificate is invalid: {error}"),
-                    "create a new key",
-                )
-            })?;
-
-            if ceremony.row.stage == KeyStage::Running {
-                let step = KeyStep::Certify(ceremony.parts.clone());
-                let row = self
-                    .store
-                    .step_key(ceremony.row.request_id, step, clock::now_ms())
-                    .await
-                    .map_err(from_store)?;
-                self.ceremonies.record(row.clone());
-                ceremony.row = row;
-            }
-
-            ceremony.certified = Some(certificate.key_id());
-            ceremony.report(stage(CeremonyStage::Certified));
-            for link in self.links.all() {
-                self.send_dkg_certificate(link, &ceremony.row);
-            }
+            self.certify_if_complete(ceremony).await?;
         }
-
         let Some(package) = ceremony.agreed_package() else {
-            return Ok(false);
+            return Ok(ControlFlow::Continue(()));
         };
-        let step = KeyStep::Activate(package);
-        let row = self
-            .store
-            .step_key(ceremony.row.request_id, step, clock::now_ms())
-            .await
-            .map_err(from_store)?;
+
+        let row = self.step_generation(&ceremony.row, KeyStep::Activate(package)).await?;
         let key = Key::read(&row).map_err(from_store)?.map(Arc::new);
         self.ceremonies.record(row);
-        let Some(key) = key else { return Ok(false) };
+        let Some(key) = key else { return Ok(ControlFlow::Continue(())) };
 
         log::info!(name = key.row.name, key = %key.package.key_id(), "key active");
         self.keys.insert(Arc::clone(&key));
@@ -491,7 +453,39 @@ impl KeyLifecycle {
             public_package: key.row.package.clone(),
             ..stage(CeremonyStage::Active)
         });
-        Ok(true)
+        Ok(ControlFlow::Break(()))
+    }
+
+    /// Verifies, stores and distributes the certificate, once every member has sent its part.
+    async fn certify_if_complete(&self, ceremony: &mut Ceremony) -> Result<(), Failure> {
+        let roster = &self.committee_roster(&ceremony.row)?;
+        if ceremony.parts.len() < roster.len() {
+            return Ok(());
+        }
+
+        let parts: Vec<&[u8]> = ceremony.parts.values().map(AsRef::as_ref).collect();
+        let certificate = DkgCertificate::from_parts(roster, parts).map_err(|error| {
+            Failure::new(FailureCode::Aborted, format!("the certificate is invalid: {error}"))
+                .hint("create a new key")
+        })?;
+
+        if ceremony.row.stage == KeyStage::Running {
+            let step = KeyStep::Certify(ceremony.parts.clone());
+            ceremony.row = self.step_generation(&ceremony.row, step).await?;
+            self.ceremonies.record(ceremony.row.clone());
+        }
+
+        ceremony.certified = Some(certificate.key_id());
+        ceremony.report(stage(CeremonyStage::Certified));
+        for link in self.links.all() {
+            self.send_dkg_certificate(link, &ceremony.row);
+        }
+        Ok(())
+    }
+
+    /// Stores a step of a generation, and returns its new row.
+    async fn step_generation(&self, row: &KeyRow, step: KeyStep) -> Result<KeyRow, Failure> {
+        self.store.step_key(row.request_id, step, clock::now_ms()).await.map_err(from_store)
     }
 
     /// Stores a generation as aborted, and stops its sessions. They would otherwise block the name,

@@ -3,9 +3,9 @@
 //! Anyone with the roster can verify evidence, so its source does not matter. Invalid evidence
 //! counts only against the node that sent it; an accusation without proof is not evidence.
 
-use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 
+use parking_lot::Mutex;
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     log,
@@ -28,29 +28,26 @@ const MAX_INVALID: u32 = 16;
 #[derive(Debug, Default)]
 struct SeenEvidence {
     digests: BTreeSet<[u8; 32]>,
+    /// The amount of valid evidence against each node.
     against: BTreeMap<u16, usize>,
     /// The amount of invalid evidence received from each node.
-    bad: BTreeMap<u16, u32>,
+    invalid_from: BTreeMap<u16, u32>,
 }
 
 /// The evidence received so far.
 #[derive(Debug)]
 pub(super) struct EvidenceIndex {
-    known: Mutex<SeenEvidence>,
+    seen: Mutex<SeenEvidence>,
     files: EvidenceFiles,
 }
 
 impl EvidenceIndex {
     pub(super) fn load(rows: &[EvidenceRow], files: EvidenceFiles) -> Self {
-        let mut known = SeenEvidence::default();
+        let mut seen = SeenEvidence::default();
         for row in rows.iter().filter(|row| !row.evidence.is_empty()) {
-            known.add(row.node, &row.evidence);
+            seen.add(row.node, &row.evidence);
         }
-        Self { known: Mutex::new(known), files }
-    }
-
-    fn with<T>(&self, work: impl FnOnce(&mut SeenEvidence) -> T) -> T {
-        work(&mut self.known.lock())
+        Self { seen: Mutex::new(seen), files }
     }
 }
 
@@ -58,15 +55,22 @@ impl SeenEvidence {
     /// Adds evidence. Returns true if it is new and within the limit per node.
     fn add(&mut self, node: u16, evidence: &[u8]) -> bool {
         let against = self.against.entry(node).or_default();
-        let fresh = *against < PER_NODE && self.digests.insert(Sha256::digest(evidence).into());
-        *against = against.saturating_add(usize::from(fresh));
-        fresh
+        if *against >= PER_NODE || !self.digests.insert(Sha256::digest(evidence).into()) {
+            return false;
+        }
+        *against = against.saturating_add(1);
+        true
+    }
+
+    fn count_invalid(&mut self, from: u16) {
+        let count = self.invalid_from.entry(from).or_default();
+        *count = count.saturating_add(1);
     }
 
     fn needs_verification(&self, from: Option<u16>, evidence: &[u8]) -> bool {
-        let bad = from.and_then(|from| self.bad.get(&from)).copied();
-        let known = self.digests.contains(&<[u8; 32]>::from(Sha256::digest(evidence)));
-        !known && bad.unwrap_or_default() < MAX_INVALID
+        let invalid = from.and_then(|from| self.invalid_from.get(&from));
+        let is_known = self.digests.contains(&<[u8; 32]>::from(Sha256::digest(evidence)));
+        !is_known && invalid.is_none_or(|count| *count < MAX_INVALID)
     }
 }
 
@@ -86,8 +90,8 @@ impl KeyLifecycle {
         request: Option<RequestId>,
         bytes: Bytes,
     ) {
-        let archive = &self.evidence;
-        if !archive.with(|known| known.needs_verification(from, &bytes)) {
+        let EvidenceIndex { seen, files } = &self.evidence;
+        if !seen.lock().needs_verification(from, &bytes) {
             return;
         }
 
@@ -96,10 +100,9 @@ impl KeyLifecycle {
             Ok(verdict) => verdict,
             Err(error) => {
                 log::warn!(from, %error, "dropped invalid evidence");
-                archive.with(|known| {
-                    let bad = from.map(|from| known.bad.entry(from).or_default());
-                    bad.into_iter().for_each(|bad| *bad = bad.saturating_add(1));
-                });
+                if let Some(from) = from {
+                    seen.lock().count_invalid(from);
+                }
                 return;
             }
         };
@@ -108,13 +111,13 @@ impl KeyLifecycle {
         };
 
         self.signing.blame(index);
-        if !archive.with(|known| known.add(index, &bytes)) {
+        if !seen.lock().add(index, &bytes) {
             return;
         }
 
-        match archive.files.keep(index, &bytes) {
+        match files.keep(index, &bytes) {
             Ok(_) => {
-                log::error!(node = index, %fault, folder = %archive.files.folder().display(), "alert: there is evidence against a node");
+                log::error!(node = index, %fault, folder = %files.folder().display(), "alert: there is evidence against a node");
             }
             Err(error) => log::error!(%error, "failed to write evidence to a file"),
         }
@@ -144,22 +147,22 @@ impl KeyLifecycle {
 
     /// Returns the signer sets that are no longer used.
     pub(crate) fn stopped_sets(&self) -> Vec<v1::StoppedSet> {
-        let stopped = self.signing.stopped_sets().into_iter();
-        let set = stopped.map(|set| v1::StoppedSet {
+        let sets = self.signing.stopped_sets().into_iter().map(|set| v1::StoppedSet {
             signers: set.signers.into_iter().map(u32::from).collect(),
             failures: set.failures,
             at_ms: set.at_ms,
         });
-        set.collect()
+        sets.collect()
     }
 
     /// Sends all stored evidence to a node that has just connected.
     pub(in crate::engine) async fn send_evidence(&self, link: &Link) {
         match self.store.evidence().await {
-            Ok(rows) => rows
-                .iter()
-                .filter(|row| !row.evidence.is_empty())
-                .for_each(|row| send_to(link, &row.evidence)),
+            Ok(rows) => {
+                for row in rows.iter().filter(|row| !row.evidence.is_empty()) {
+                    send_to(link, &row.evidence);
+                }
+            }
             Err(error) => log::error!(%error, "failed to read evidence"),
         }
     }

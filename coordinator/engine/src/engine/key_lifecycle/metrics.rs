@@ -18,15 +18,18 @@ pub(in crate::engine) const SCHEMES: [Purpose; 3] =
 
 impl KeyLifecycle {
     pub(in crate::engine) fn report_keys(&self, scrape: &mut Scrape) {
-        let now_ms = clock::now_ms();
         let mut keys = self.keys.all();
         keys.retain(|key| !key.ended);
+
         for scheme in SCHEMES {
             let of_scheme = keys.iter().filter(|key| key.package.purpose() == scheme);
             scrape.put(&KEYS, &[("scheme", scheme.as_str())], of_scheme.count());
         }
-        let dues = keys.iter().filter_map(|key| self.refresh_schedule(key, now_ms));
-        scrape.put(&OVERDUE, &[], dues.filter(|due| due.overdue).count());
+
+        let now_ms = clock::now_ms();
+        let schedules = keys.iter().filter_map(|key| self.refresh_schedule(key, now_ms));
+        scrape.put(&OVERDUE, &[], schedules.filter(|schedule| schedule.overdue).count());
+
         if let Some(since_ms) = keys.iter().map(|key| key.since_ms).min() {
             scrape.put(&OLDEST, &[], Milliseconds(since_ms));
         }

@@ -13,7 +13,7 @@ use quorate_coordinator_store::{
     log,
     store::{KeyOrderRow, StoreError},
 };
-use quorate_core::id::{KeyId, RequestId};
+use quorate_core::id::{Attempt, Epoch, KeyId, RequestId};
 use quorate_policy::{
     governance::KeyOperation,
     statement::{KeyRef, SignedStatement},
@@ -24,7 +24,6 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode},
 };
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::admission::Submitter;
 use self::table::Entry;
@@ -34,6 +33,9 @@ use crate::clock;
 
 mod admission;
 mod attempt;
+mod conflicts;
+mod delivery;
+mod history;
 mod reconcile;
 mod reshares;
 mod retire_export;
@@ -51,6 +53,10 @@ pub(super) const SCHEDULED: &str = "scheduled";
 /// The id of a key operation, which is also the request id of its ceremonies.
 type OperationId = RequestId;
 
+/// The position of a sharing in its key's lineage. Later sharings are greater.
+type EpochAndAttempt = (Epoch, Attempt);
+
+/// A node's number, and its report on a reshare.
 type NodeProgress = (u16, v1::ReshareProgress);
 
 /// Returns the subject of an operation's first statement.
@@ -58,6 +64,11 @@ fn subject_of(status: &v1::OrderStatus) -> Option<KeyOperation> {
     let first = status.statements.first()?;
     let signed = SignedStatement::decode(first).ok()?;
     KeyOperation::of(signed.statement())
+}
+
+fn count_keys(status: &v1::OrderStatus, stage: OperationStage) -> u32 {
+    let count = status.keys.iter().filter(|key| key.is(stage)).count();
+    u32::try_from(count).unwrap_or(u32::MAX)
 }
 
 fn has_ended(key: &v1::OrderKey) -> bool {
@@ -78,56 +89,45 @@ pub fn is_final(status: &v1::OrderStatus) -> bool {
     )
 }
 
-fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
-    Failure::new(code, message).hint(hint)
-}
-
 /// Returns the id of the key that a statement names.
 const fn key_id_of(key: &KeyRef) -> KeyId {
     KeyId::from_bytes(key.key)
 }
 
 impl KeyLifecycle {
+    /// Adds an operation to the table, or replaces its status.
     fn track_operation(
         &self,
         id: OperationId,
-        matter: Option<KeyOperation>,
+        subject: Option<KeyOperation>,
         status: v1::OrderStatus,
     ) {
         let mut table = self.operations.table();
-        if let Some(entry) = table.get_mut(&id) {
+        if let Some(entry) = table.get(&id) {
             entry.status.send_replace(status);
-            return;
+        } else {
+            table.insert(id, Entry::new(subject, status));
         }
-        let entry = Entry {
-            status: watch::Sender::new(status),
-            matter,
-            stop: CancellationToken::new(),
-            runs_here: false,
-            writes: Arc::default(),
-        };
-        table.insert(id, entry);
     }
 
     /// Starts or resumes an operation that a quorum has signed.
     fn start_operation(self: &Arc<Self>, id: OperationId) {
-        let Some((matter, stop)) = self.operations.claim(&id) else {
+        let Some((Some(subject), stop)) = self.operations.claim(&id) else {
             return;
         };
+
         let lifecycle = Arc::clone(self);
-        match matter {
-            Some(KeyOperation::Reshare(plan)) => {
-                self.tasks
-                    .spawn(async move { lifecycle.run_reshares(id, Arc::new(plan), stop).await });
+        match subject {
+            KeyOperation::Reshare(plan) => {
+                self.tasks.spawn(lifecycle.run_reshares(id, Arc::new(plan), stop))
             }
-            Some(KeyOperation::Retire(matter)) => {
-                self.tasks.spawn(async move { lifecycle.run_retirement(id, matter).await });
+            KeyOperation::Retire(retirement) => {
+                self.tasks.spawn(lifecycle.run_retirement(id, retirement))
             }
-            Some(KeyOperation::Export(matter)) => {
-                self.tasks.spawn(async move { lifecycle.run_export(id, matter, stop).await });
+            KeyOperation::Export(export) => {
+                self.tasks.spawn(lifecycle.run_export(id, export, stop))
             }
-            None => {}
-        }
+        };
     }
 
     /// Resumes operations interrupted by a restart of this or another coordinator. A scheduled
@@ -138,11 +138,9 @@ impl KeyLifecycle {
                 continue;
             }
             if status.kind == SCHEDULED {
-                let failure = refuse(
-                    FailureCode::Unavailable,
-                    "the coordinator was restarted",
-                    "the refresh will be scheduled again",
-                );
+                let failure =
+                    Failure::new(FailureCode::Unavailable, "the coordinator was restarted")
+                        .hint("the refresh will be scheduled again");
                 self.end_operation(&id, OperationState::Failed, Some(failure)).await;
             } else {
                 self.start_operation(id);
@@ -156,12 +154,8 @@ impl KeyLifecycle {
             entry.status.send_modify(|status| {
                 change(status);
                 status.updated_ms = clock::now_ms();
-                let ended = |stage: OperationStage| {
-                    let count = status.keys.iter().filter(|key| key.is(stage)).count();
-                    u32::try_from(count).unwrap_or(u32::MAX)
-                };
-                (status.finished, status.failed) =
-                    (ended(OperationStage::Done), ended(OperationStage::Failed));
+                status.finished = count_keys(status, OperationStage::Done);
+                status.failed = count_keys(status, OperationStage::Failed);
             });
         }
     }
@@ -170,13 +164,13 @@ impl KeyLifecycle {
     fn update_key_status(
         &self,
         id: &OperationId,
-        key: &KeyId,
+        key_id: &KeyId,
         change: impl FnOnce(&mut v1::OrderKey),
     ) {
         self.update_status(id, |status| {
-            let found = status.keys.iter_mut();
-            if let Some(one) = found.into_iter().find(|one| one.key_id.as_ref() == key.as_bytes()) {
-                change(one);
+            let mut keys = status.keys.iter_mut();
+            if let Some(key) = keys.find(|key| key.key_id.as_ref() == key_id.as_bytes()) {
+                change(key);
             }
         });
     }
@@ -228,16 +222,11 @@ impl KeyLifecycle {
         Ok(entry.status.subscribe())
     }
 
-    /// Lists operations, newest first; includes finished ones only if `ended` is set.
-    pub(crate) fn list_operations(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
+    /// Lists operations, newest first.
+    pub(crate) fn list_operations(&self, include_ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
         let limit = if limit == 0 { MAX_LISTED } else { limit.min(MAX_LISTED) };
-        let mut all: Vec<v1::OrderStatus> = self
-            .operations
-            .statuses()
-            .into_iter()
-            .map(|(_, status)| status)
-            .filter(|status| ended || !is_final(status))
-            .collect();
+        let mut all: Vec<v1::OrderStatus> = self.operations.statuses().into_values().collect();
+        all.retain(|status| include_ended || !is_final(status));
         all.sort_by_key(|status| core::cmp::Reverse(status.created_ms));
         all.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
         all
@@ -252,6 +241,7 @@ impl KeyLifecycle {
         let id = protocol::request_id("request_id", id).map_err(|_| unknown())?;
         let _one_at_a_time = self.governance.lock_administration().await;
         let status = self.operations.status(&id).ok_or_else(unknown)?;
+
         let stoppable = status.is(OperationState::Waiting)
             || matches!(status.kind.as_str(), "refresh" | "reshare" | "export" | SCHEDULED);
         if is_final(&status) || !stoppable {
@@ -261,8 +251,9 @@ impl KeyLifecycle {
                 "a retirement cannot be cancelled once it is running"
             };
             let message = format!("cannot cancel the key operation: its state is {}", status.state);
-            return Err(refuse(FailureCode::Conflict, message, hint));
+            return Err(Failure::new(FailureCode::Conflict, message).hint(hint));
         }
+
         if let Some(entry) = self.operations.table().get(&id) {
             entry.stop.cancel();
         }

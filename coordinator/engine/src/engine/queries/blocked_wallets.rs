@@ -121,13 +121,13 @@ impl Queries {
     /// Returns the blocked wallets, without waiting for the store.
     pub(crate) fn blocked_wallets(&self) -> Vec<v1::BlockedWallet> {
         let blocked = self.blocked_wallets.lock();
-        let listed = blocked.iter().take(MAX_LISTED);
-        let listed = listed.map(|((wallet, cause), message)| v1::BlockedWallet {
-            wallet: wallet.to_string(),
-            reason: cause.reason().to_owned(),
-            message: message.clone(),
-            hint: cause.hint().to_owned(),
-        });
+        let listed =
+            blocked.iter().take(MAX_LISTED).map(|((wallet, cause), message)| v1::BlockedWallet {
+                wallet: wallet.to_string(),
+                reason: cause.reason().to_owned(),
+                message: message.clone(),
+                hint: cause.hint().to_owned(),
+            });
         listed.collect()
     }
 

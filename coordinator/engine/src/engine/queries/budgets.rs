@@ -1,12 +1,9 @@
 //! Reports the use of budgets: of all their counters, or of those that a waiting request is charged
 //! to.
 
-use std::sync::{Arc, mpsc};
-
 use quorate_coordinator_store::{
-    failure::from_store,
     state::State,
-    store::{Case, Decision, Judgement, RequestId},
+    store::RequestId,
     transfer_machine::{is_being_closed, is_ready},
 };
 use quorate_policy::{
@@ -19,13 +16,10 @@ use quorate_policy::{
         standing,
     },
 };
-use quorate_proto::v1::{self, BudgetList, BudgetStatus, Failure};
+use quorate_proto::v1::{BudgetList, BudgetStatus, Failure};
 
-use super::{Queries, limits::CheckedBound};
-use crate::{
-    clock,
-    division::{QuotaPlanner, Usage},
-};
+use super::{NO_REQUEST, Queries, limits::CheckedBound};
+use crate::division::{QuotaPlanner, Usage};
 
 /// The most counters in one answer. Reading them occupies the store's only writer.
 const MAX_COUNTERS: usize = 1_000;
@@ -96,39 +90,34 @@ impl Queries {
     /// # Errors
     /// `UNAVAILABLE`.
     pub(crate) async fn budgets(&self) -> Result<BudgetList, Failure> {
-        let policy = self.governance.policy().ok();
-        let Some(policy) = policy.filter(|policy| !policy.document().budgets().is_empty()) else {
-            return Ok(BudgetList::default());
+        let policy = match self.governance.policy() {
+            Ok(policy) if !policy.document().budgets().is_empty() => policy,
+            _ => return Ok(BudgetList::default()),
         };
         let mut counters = Vec::from_iter(standing(policy.document()));
         counters.retain(|(counter, _)| counter.is_budget());
         let omitted = counters.len().saturating_sub(MAX_COUNTERS);
         counters.truncate(MAX_COUNTERS);
 
-        let nobody = RequestId::from_bytes([0; 32]);
         let queue = self.requests.budget_queue();
         let nodes = self.nodes_of(policy.document(), counters.iter().map(|(counter, _)| counter));
-        let (sender, receiver) = mpsc::channel();
-        let judge = Arc::new(move |case: &Case<'_>| {
+        let budgets = self.read_ledger(NO_REQUEST, move |case| {
             let statuses = counters.iter().zip(&nodes).filter_map(|((counter, max), nodes)| {
-                let planner = QuotaPlanner::new(case, nodes).with_queue(Some((&queue, nobody)));
+                let planner = QuotaPlanner::new(case, nodes).with_queue(Some((&queue, NO_REQUEST)));
                 let usage = |since_ms| planner.usage(counter, &[], since_ms);
                 let start_ms = window_start(case.now_ms, counter.window());
-                let now = usage(start_ms);
-                let has_risen = |since_ms| usage(since_ms).left(*max) > now.left(*max);
+                let current = usage(start_ms);
+                let has_risen = |since_ms| usage(since_ms).left(*max) > current.left(*max);
                 Some(BudgetStatus {
                     refills_ms: unlocks(start_ms, counter.window(), has_risen).unwrap_or_default(),
-                    ..counter_status(policy.document(), counter, *max, &now)?
+                    ..counter_status(policy.document(), counter, *max, &current)?
                 })
             });
-            // The caller may have gone away.
-            let _gone = sender.send(Vec::from_iter(statuses));
-            Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
+            statuses.collect()
         });
-        self.store.weigh(nobody, judge, clock::now_ms()).await.map_err(from_store)?;
 
         Ok(BudgetList {
-            budgets: receiver.try_iter().last().unwrap_or_default(),
+            budgets: budgets.await?,
             omitted: u32::try_from(omitted).unwrap_or(u32::MAX),
         })
     }

@@ -1,14 +1,8 @@
 //! Finds the limits and budgets that a waiting request would count against.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, mpsc},
-};
+use std::{collections::BTreeMap, sync::mpsc};
 
-use quorate_coordinator_store::{
-    failure::from_store,
-    store::{Case, Decision, Judgement, Record},
-};
+use quorate_coordinator_store::store::Record;
 use quorate_policy::{
     amount::Amount,
     conflict::ConflictKey,
@@ -19,17 +13,14 @@ use quorate_policy::{
 };
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
-    v1::{self, BudgetStatus, Failure},
+    v1::{BudgetStatus, Failure},
 };
 
 use super::{
     Queries,
     budgets::{counter_status, number, single_payment_status},
 };
-use crate::{
-    clock,
-    division::{QuotaPlanner, Usage},
-};
+use crate::division::{QuotaPlanner, Usage};
 
 /// A bound that the policy checks for a request.
 pub(super) enum CheckedBound {
@@ -77,19 +68,20 @@ impl LedgerView for RecordingLedger<'_> {
         self.planner.holder(key, now_ms)
     }
 
-    fn weigh(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Option<LimitOutcome> {
-        let counter = &asked.meter;
+    fn weigh(&self, demand: &LimitDemand, uses: &[ConflictKey]) -> Option<LimitOutcome> {
+        let counter = &demand.meter;
         let usage =
             self.reachable.usage(counter, uses, window_start(self.now_ms, counter.window()));
-        self.report(match counter_status(self.document, counter, asked.limit, &usage) {
-            None => CheckedBound::Limit(asked.clone(), Box::new(usage)),
+        self.report(match counter_status(self.document, counter, demand.limit, &usage) {
+            None => CheckedBound::Limit(demand.clone(), Box::new(usage)),
             Some(status) => CheckedBound::Budget(Box::new(BudgetStatus {
-                refills_ms: self.planner.fits_at(asked, uses).unwrap_or_default(),
-                asked: number(counter, asked.asked),
-                is_exceeded: self.planner.weigh(asked, uses) != Some(LimitOutcome::Fits),
+                refills_ms: self.planner.fits_at(demand, uses).unwrap_or_default(),
+                asked: number(counter, demand.asked),
+                is_exceeded: self.planner.weigh(demand, uses) != Some(LimitOutcome::Fits),
                 ..status
             })),
         });
+        // The evaluation must go on to the remaining bounds.
         Some(LimitOutcome::Fits)
     }
 
@@ -113,8 +105,8 @@ impl Queries {
         // Several rules may have the same limit.
         let mut distinct = BTreeMap::new();
         for bound in self.checked_bounds(record).await? {
-            if let CheckedBound::Limit(asked, usage) = bound {
-                distinct.insert((asked.meter.clone(), asked.limit), (asked, *usage));
+            if let CheckedBound::Limit(demand, usage) = bound {
+                distinct.insert((demand.meter.clone(), demand.limit), (demand, *usage));
             }
         }
         Ok(distinct.into_values().collect())
@@ -133,7 +125,7 @@ impl Queries {
         let reachable = self.requests.reachable_nodes(Some(&intake.key));
         let queue = self.requests.budget_queue();
         let (listener, receiver) = mpsc::channel();
-        let judge = Arc::new(move |case: &Case<'_>| {
+        self.read_ledger(record.id, move |case| {
             let planner =
                 |nodes| QuotaPlanner::new(case, nodes).with_queue(Some((&queue, intake.id)));
             let facts = Facts {
@@ -152,10 +144,8 @@ impl Queries {
             let keys = PackageKeys(&intake.key.package);
             let _verdict =
                 explain(policy.document(), policy.hash(), &keys, &intake.signed, &[], &facts);
-            Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
-        });
-
-        self.store.weigh(record.id, judge, clock::now_ms()).await.map_err(from_store)?;
+        })
+        .await?;
         Ok(receiver.try_iter().collect())
     }
 }

@@ -22,8 +22,10 @@ mod lines;
 const INTERVAL: Duration = Duration::from_secs(600);
 /// Delay between batches while work remains, to give callers priority.
 const BATCH_DELAY: Duration = Duration::from_millis(200);
-/// Maximum lines per batch, and maximum bytes of the rows they are built from.
-const BATCH: (u32, usize) = (256, 4 << 20);
+/// Maximum lines per batch.
+const BATCH_LINES: u32 = 256;
+/// Maximum bytes of the rows from which a batch is built.
+const BATCH_BYTES: usize = 4 << 20;
 /// Maximum requests deleted in one store transaction, which blocks callers' transactions.
 const STEP: u8 = 32;
 
@@ -56,13 +58,12 @@ impl Queries {
         {
             return Ok(false);
         }
-        let (now_ms, keep) = (clock::now_ms(), &self.config.retention);
-        let requests = now_ms.saturating_sub(keep.requests_ms);
-        let requests = self.archive_finished_requests(archive, requests, now_ms).await?;
-        let events = now_ms.saturating_sub(keep.events_ms);
-        let events = self.archive_events(archive, events, now_ms).await?;
-        let forgotten = self.expire_idempotency_keys(now_ms).await?;
-        Ok(requests || events || forgotten > 0)
+
+        let now_ms = clock::now_ms();
+        let has_archived_requests = self.archive_finished_requests(archive, now_ms).await?;
+        let has_archived_events = self.archive_events(archive, now_ms).await?;
+        let expired_keys = self.expire_idempotency_keys(now_ms).await?;
+        Ok(has_archived_requests || has_archived_events || expired_keys > 0)
     }
 
     /// Deletes archived requests whose idempotency keys have outlived the policy's retention
@@ -78,12 +79,13 @@ impl Queries {
     async fn archive_finished_requests(
         &self,
         archive: &Archive,
-        before_ms: u64,
         now_ms: u64,
     ) -> Result<bool, StoreError> {
-        let mut ended = self.store.ended(before_ms, BATCH.0, BATCH.1).await?;
+        let before_ms = now_ms.saturating_sub(self.config.retention.requests_ms);
+        let mut ended = self.store.ended(before_ms, BATCH_LINES, BATCH_BYTES).await?;
         let line = |record: &Record| (record.status.created_ms, lines::request(record));
         archive.add("requests", ended.iter().map(line)).await?;
+
         let mut archived = 0_usize;
         while !ended.is_empty() {
             let later = ended.split_off(ended.len().min(STEP.into()));
@@ -96,15 +98,12 @@ impl Queries {
         Ok(archived > 0)
     }
 
-    async fn archive_events(
-        &self,
-        archive: &Archive,
-        before_ms: u64,
-        now_ms: u64,
-    ) -> Result<bool, StoreError> {
-        let mut rows = self.store.events(0, BATCH.0).await?;
+    async fn archive_events(&self, archive: &Archive, now_ms: u64) -> Result<bool, StoreError> {
+        let before_ms = now_ms.saturating_sub(self.config.retention.events_ms);
+        let mut rows = self.store.events(0, BATCH_LINES).await?;
         let due = rows.iter().take_while(|row| row.at_ms < before_ms).count();
         rows.truncate(due);
+
         let line = |row: &EventRow| (row.at_ms, lines::event(row));
         archive.add("events", rows.iter().map(line)).await?;
         let Some(last) = rows.pop() else {

@@ -57,11 +57,12 @@ impl Queries {
     /// # Errors
     /// `MALFORMED` if [`Search::check`] fails or the search needs an asset; `UNAVAILABLE`.
     pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
-        search.check().map_err(|bad| {
-            Failure::new(FailureCode::Malformed, bad.to_string())
+        search.check().map_err(|error| {
+            Failure::new(FailureCode::Malformed, error.to_string())
                 .hint("correct it, or leave it out")
         })?;
-        while self.index_batch().await.map_err(from_store)? == Indexed::Behind {}
+
+        self.complete_index().await?;
         let known = self.governance.policy().map(|policy| assets(policy.document()));
         self.store.search(search, known.unwrap_or_default()).await.map_err(from_store)
     }
@@ -71,7 +72,7 @@ impl Queries {
         &self,
         addresses: Vec<Address>,
     ) -> Result<Vec<Address>, Failure> {
-        while self.index_batch().await.map_err(from_store)? == Indexed::Behind {}
+        self.complete_index().await?;
         self.transfers.paid_resembling(addresses).await.map_err(from_store)
     }
 
@@ -97,6 +98,12 @@ impl Queries {
                 }
             }
         })
+    }
+
+    /// Indexes every payment that was submitted so far.
+    async fn complete_index(&self) -> Result<(), Failure> {
+        while self.index_batch().await.map_err(from_store)? == Indexed::Behind {}
+        Ok(())
     }
 
     async fn index_batch(&self) -> Result<Indexed, StoreError> {

@@ -1,23 +1,14 @@
 //! Reads what a request can spend, and how much of each rolling limit is used.
 
-use std::sync::{Arc, mpsc};
-
-use quorate_coordinator_store::{
-    failure::from_store,
-    store::{Case, Decision, Judgement, Record, RequestId, bookings::EVERYBODY},
-};
+use quorate_coordinator_store::store::{Case, Record, bookings::EVERYBODY};
 use quorate_policy::{
     amount::Amount, document::Document, ledger::window_start, limit_counter::LimitCounter,
     reading::summary::decode_intent, transaction::Transaction,
 };
-use quorate_proto::{
-    convert::wallet_keys::PackageKeys,
-    v1::{self, Failure},
-};
+use quorate_proto::{convert::wallet_keys::PackageKeys, v1::Failure};
 
-use super::Queries;
+use super::{NO_REQUEST, Queries};
 use crate::{
-    clock,
     division::{Nodes, QuotaPlanner, Usage},
     intake::wallet,
 };
@@ -73,16 +64,9 @@ impl Queries {
         meters: Vec<LimitCounter>,
     ) -> Result<Vec<Spending>, Failure> {
         let nodes = self.nodes_of(self.governance.policy()?.document(), meters.iter());
-        let (sender, receiver) = mpsc::channel();
-        let judge = Arc::new(move |case: &Case<'_>| {
-            let all = meters.iter().zip(&nodes).map(|(meter, nodes)| spending(case, meter, nodes));
-            // The caller may have gone away.
-            let _gone = sender.send(Vec::from_iter(all));
-            Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
-        });
-        // No request has this id, so the store excludes no reservation.
-        let nobody = RequestId::from_bytes([0; 32]);
-        self.store.weigh(nobody, judge, clock::now_ms()).await.map_err(from_store)?;
-        Ok(receiver.try_iter().last().unwrap_or_default())
+        self.read_ledger(NO_REQUEST, move |case| {
+            meters.iter().zip(&nodes).map(|(meter, nodes)| spending(case, meter, nodes)).collect()
+        })
+        .await
     }
 }

@@ -73,7 +73,9 @@ impl Requests {
         } else if has_acknowledged(link, record) {
             self.forward_approvals(record);
         } else {
-            let (requests, link, record) = (Arc::clone(self), Arc::clone(link), Arc::clone(record));
+            let requests = Arc::clone(self);
+            let link = Arc::clone(link);
+            let record = Arc::clone(record);
             self.tasks.spawn(async move {
                 requests.collect_acknowledgement(&link, &record).await;
                 // An approval may have arrived meanwhile, which the node refused as unknown.
@@ -100,7 +102,7 @@ impl Requests {
         // Signing may have failed for want of one: a reserving holder can give an invalid one, and an
         // attempt also needs a quorum of each earlier set of quota holders since its transfers were
         // created. Only an attempt has obligations.
-        let is_retry = self.live().get(&record.id).is_some_and(|live| live.tries > 0);
+        let is_retry = self.is_retry(record.id);
         if !is_retry || obligations(approved).is_none() {
             let counted_on = if is_retry { &BTreeSet::new() } else { reserving };
             if self.has_acknowledgement_quorum(record, key, approved, counted_on) {
@@ -129,7 +131,7 @@ impl Requests {
         };
 
         let threshold = key.package.params().threshold().max(self.cluster.threshold);
-        let is_strict = obligations(approved).is_some_and(|it| it.is_strict);
+        let is_strict = obligations(approved).is_some_and(|obligations| obligations.is_strict);
         let quorum = acknowledgement_quorum(holders.len(), threshold, is_strict);
         let is_counted =
             |node: &&u16| record.receipts.contains_key(*node) || expected.contains(*node);
@@ -143,7 +145,7 @@ impl Requests {
         let members = key.package.nodes().values();
         let members = members.filter_map(|node| self.links.roster().index(node));
         let non_holders = members.filter(|index| !holders.contains(&index.get())).count();
-        usize::from(key.package.params().threshold()).saturating_sub(non_holders)
+        key.threshold().saturating_sub(non_holders)
     }
 
     /// Announces a request to a node, and stores its acknowledgement if it gives one.
@@ -162,7 +164,8 @@ impl Requests {
         link: &Link,
         record: &Record,
     ) -> Result<Bytes, Cause> {
-        let (id, signed_intent) = (record.id, record.status.signed_intent.clone());
+        let id = record.id;
+        let signed_intent = record.status.signed_intent.clone();
         let announce = v1::Announce { signed_intent, ..v1::Announce::default() };
         match link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT).await {
             Ok(node_frame::Body::Receipt(answer)) => {
@@ -193,15 +196,18 @@ impl Requests {
         else {
             return;
         };
-        let (requests, link) = (Arc::clone(self), Arc::clone(link));
         let id = RequestId::from_bytes(intent);
-        if self.peek(id).is_some() {
-            self.tasks.spawn(async move {
-                if let Some(bytes) = requests.verify_acknowledgement(&link, id, acknowledgement) {
-                    requests.store_acknowledgement(&link, id, bytes).await;
-                }
-            });
+        if self.peek(id).is_none() {
+            return;
         }
+
+        let requests = Arc::clone(self);
+        let link = Arc::clone(link);
+        self.tasks.spawn(async move {
+            if let Some(bytes) = requests.verify_acknowledgement(&link, id, acknowledgement) {
+                requests.store_acknowledgement(&link, id, bytes).await;
+            }
+        });
     }
 
     /// Returns an acknowledgement if this node signed it for this request (invariant 2).
@@ -217,12 +223,15 @@ impl Requests {
         let verified = member.and_then(|member| {
             FirstSeenAcknowledgement::decode_time(&bytes, cluster, &member.identity)
         });
-        let is_valid = verified
-            .is_some_and(|it| it.intent == *id.as_bytes() && it.node_id == *link.node().as_bytes());
-        if !is_valid {
-            log::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
+        if let Some(verified) = verified
+            && verified.intent == *id.as_bytes()
+            && verified.node_id == *link.node().as_bytes()
+        {
+            return Some(bytes);
         }
-        is_valid.then_some(bytes)
+
+        log::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
+        None
     }
 
     /// Stores a verified acknowledgement, then adds it to the live request (invariant 3).

@@ -48,7 +48,10 @@ fn current_approvals(policy: &Installed, record: &Record) -> BTreeMap<[u8; 32], 
             && approval.common.check_time(now_ms, MAX_SKEW_MS).is_ok()
             && signed.person() != record.initiator
             && policy.document().credential(signed.person(), signed.credential()).is_some();
-        time_key_of(&signed).filter(|_| is_current).map(|key| (key, bytes.clone()))
+        if !is_current {
+            return None;
+        }
+        Some((time_key_of(&signed)?, bytes.clone()))
     };
     record.approvals.iter().filter_map(current).collect()
 }
@@ -66,17 +69,16 @@ impl Requests {
             return;
         }
         let Some(policy) = self.policy_with_approval_delay() else { return };
-        let signed = SignedIntent::decode(&record.status.signed_intent).ok();
-        let key = signed.and_then(|signed| self.key_lifecycle.keys().of_intent(&signed));
-        let Some(key) = key else { return };
+        let Ok(signed) = SignedIntent::decode(&record.status.signed_intent) else { return };
+        let Some(key) = self.key_lifecycle.keys().of_intent(&signed) else { return };
 
         let requests = Arc::clone(self);
         let record = Arc::clone(record);
-        let forward = async move {
+        self.spawn_until_shutdown(async move {
             let _slot = requests.approval_calls.acquire().await;
             let mut is_complete = true;
             for (time_key, approval) in current_approvals(&policy, &record) {
-                let links = requests.connected_members(&key);
+                let links = requests.links.connected_members(&key.package);
                 let known = requests.forward_approval(&record, time_key, &approval, &links).await;
                 is_complete &= links.iter().all(|link| known.contains_key(&link.index()));
             }
@@ -85,8 +87,7 @@ impl Requests {
                 let at_ms = next_recheck(record.id, requests.live().len(), clock::now_ms());
                 requests.deadlines.add(at_ms, Wake::Request(record.id));
             }
-        };
-        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(forward));
+        });
     }
 
     /// Returns the acknowledgements of these requests' approvals, for signers that were offline.
@@ -101,7 +102,7 @@ impl Requests {
         let Some(policy) = self.policy_with_approval_delay() else { return Vec::new() };
 
         // A signature must not wait for a silent node.
-        let mut links = self.connected_members(key);
+        let mut links = self.links.connected_members(&key.package);
         links.retain(|link| self.signing.is_available(link.index()));
 
         let mut acknowledgements = Vec::new();
@@ -114,10 +115,6 @@ impl Requests {
         acknowledgements
     }
 
-    fn connected_members(&self, key: &Key) -> Vec<Arc<Link>> {
-        key.package.nodes().values().filter_map(|node| self.links.by_node(node)).collect()
-    }
-
     /// Forwards an approval to those of `links` that have not acknowledged it, and returns all its
     /// acknowledgements.
     async fn forward_approval(
@@ -127,15 +124,16 @@ impl Requests {
         approval: &Bytes,
         links: &[Arc<Link>],
     ) -> ApprovalAcknowledgements {
-        let cached = self.live().get(&record.id).map(|live| live.approvals.get(&time_key).cloned());
-        let mut known = cached.flatten().unwrap_or_default();
+        let cached =
+            self.live().get(&record.id).and_then(|live| live.approvals.get(&time_key).cloned());
+        let mut known = cached.unwrap_or_default();
 
-        let unasked: Vec<&Arc<Link>> =
-            links.iter().filter(|link| !known.contains_key(&link.index())).collect();
-        let calls = unasked
+        let calls = links
             .iter()
+            .filter(|link| !known.contains_key(&link.index()))
             .map(|link| self.request_approval_acknowledgement(link, record, time_key, approval));
-        known.extend(join_all(calls).await.into_iter().flatten());
+        let answers = join_all(calls).await;
+        known.extend(answers.into_iter().flatten());
 
         if let Some(live) = self.live().get_mut(&record.id) {
             live.approvals.entry(time_key).or_default().extend(known.clone());

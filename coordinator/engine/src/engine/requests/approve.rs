@@ -15,30 +15,30 @@ use quorate_coordinator_store::{
 };
 use quorate_policy::{
     approval::{Approval, Decision, Mismatch},
-    evaluate::{Code, late_blockhash},
+    evaluate::{Code, MAX_SKEW_MS, late_blockhash},
     governance::Installed,
-    intent::SignedIntent,
     payload::PayloadKind,
-    statement::{SignedStatement, Statement},
+    statement::{SignedStatement, Statement, StatementHeader},
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
 
-use super::{Requests, summaries};
+use super::{Requests, decode_stored_intent, summaries};
 use crate::{
     clock,
     engine::governance::{decode_statement, verify_statement},
 };
 
-/// Maximum clock skew of a statement's signer, in milliseconds; the same as for initiators.
-const SKEW_MS: u64 = quorate_policy::evaluate::MAX_SKEW_MS;
 /// The `decision` under which a blockhash is stored among a request's statements.
 const BLOCKHASH: &str = "blockhash";
 const REVIEW_AGAIN: &str = "fetch the request again, review it and sign again";
 const FOLLOW_TRANSFER: &str = "follow the transfer; do not refund it or pay again";
 const UPGRADE_CLIENT: &str = "only version 2 of the transaction summary describes this request; approve it with a current client";
 
-fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
-    Failure::new(code, message).hint(hint)
+/// Checks that a statement is neither expired nor dated ahead.
+fn check_current(header: &StatementHeader, now_ms: u64) -> Result<(), Failure> {
+    header
+        .check_time(now_ms, MAX_SKEW_MS)
+        .map_err(|error| Failure::new(FailureCode::Stale, error.to_string()).hint("sign again"))
 }
 
 /// Returns an evaluator that denies a request because this person has rejected it.
@@ -72,21 +72,21 @@ impl Requests {
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
 
-        let (decision, is_approval) = match statement.statement() {
+        let vote = match statement.statement() {
             Statement::Approval(vote) => {
                 self.check_vote(&policy, &record, &statement, vote, now_ms)?;
-                (vote.decision.as_str(), vote.decision == Decision::Approve)
+                Some(vote.decision)
             }
             Statement::LateBlockhash(_) => {
                 self.check_blockhash(&policy, &record, &statement, now_ms)?;
-                (BLOCKHASH, false)
+                None
             }
             _ => {
-                return Err(refuse(
+                return Err(Failure::new(
                     FailureCode::Malformed,
                     "the statement is neither a vote nor a blockhash",
-                    "sign an approval",
-                ));
+                )
+                .hint("sign an approval"));
             }
         };
 
@@ -96,10 +96,11 @@ impl Requests {
         if record.state != State::Announced {
             return Err(from_store(StoreError::WrongState { found: record.state }));
         }
-        if is_approval {
+        if vote == Some(Decision::Approve) {
             summaries::check_agreement(&self.summaries(id).await?)?;
         }
 
+        let decision = vote.map_or(BLOCKHASH, |vote| vote.as_str());
         let approval = NewApproval {
             info: v1::ApprovalInfo {
                 person: statement.person().to_owned(),
@@ -117,7 +118,7 @@ impl Requests {
             Ok((intake, evaluator)) => (evaluator, self.reach(&intake.key)),
             // The policy no longer accepts the initiator or the wallet, so no rule applies. A
             // person needs none to reject.
-            Err(_) if is_person && decision == Decision::Reject.as_str() => {
+            Err(_) if is_person && vote == Some(Decision::Reject) => {
                 (deny_as_rejected(statement.person()), Reach::Reserve)
             }
             Err(failure) => return Err(failure),
@@ -141,27 +142,26 @@ impl Requests {
         vote: &Approval,
         now_ms: u64,
     ) -> Result<(), Failure> {
-        let intent = SignedIntent::decode(&record.status.signed_intent)
-            .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
-        let (intent, hash) = (intent.intent(), policy.hash().as_bytes());
+        let signed = decode_stored_intent(record).map_err(from_store)?;
+        let intent = signed.intent();
+        let hash = policy.hash().as_bytes();
         let stale = |mismatch: Mismatch, hint: &str| {
             let message =
                 format!("the vote does not match this request: {} differs", mismatch.field);
-            refuse(FailureCode::Stale, message, hint)
+            Failure::new(FailureCode::Stale, message).hint(hint)
         };
 
         // A rejection counts whatever lines its signer saw.
         vote.check(intent, hash, &vote.lines).map_err(|mismatch| stale(mismatch, REVIEW_AGAIN))?;
         if vote.decision == Decision::Approve {
-            let summaries = self.parse_stored(record)?.0.accepted_summaries(policy)?;
+            let (intake, _) = self.parse_stored(record)?;
+            let summaries = intake.accepted_summaries(policy)?;
             let hint = if summaries.v1.is_some() { REVIEW_AGAIN } else { UPGRADE_CLIENT };
             summaries.check(vote, intent, hash).map_err(|mismatch| stale(mismatch, hint))?;
         }
 
         verify_statement(policy, statement)?;
-        vote.common
-            .check_time(now_ms, SKEW_MS)
-            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))
+        check_current(&vote.common, now_ms)
     }
 
     /// Checks that a blockhash is signed by the initiator, is the request's first, and is not
@@ -173,42 +173,32 @@ impl Requests {
         statement: &SignedStatement,
         now_ms: u64,
     ) -> Result<(), Failure> {
-        let intent = SignedIntent::decode(&record.status.signed_intent)
-            .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
+        let intent = decode_stored_intent(record).map_err(from_store)?;
         let Some(late) = late_blockhash(policy.document(), &intent, statement) else {
-            return Err(refuse(
+            return Err(Failure::new(
                 FailureCode::NotAuthorised,
                 "the blockhash is for another request, or not signed by the initiator of this one",
-                "sign it as the request's initiator",
-            ));
+            )
+            .hint("sign it as the request's initiator"));
         };
-        late.common
-            .check_time(now_ms, SKEW_MS)
-            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
+        check_current(&late.common, now_ms)?;
 
-        let mut known = record.status.approvals.iter();
-        if known.any(|info| info.decision == BLOCKHASH) {
-            let statement = Bytes::from(statement.encode());
-            return if record.approvals.contains(&statement) {
-                Ok(())
-            } else {
-                Err(refuse(
-                    FailureCode::Conflict,
-                    "the request already has a blockhash and accepts no other",
-                    "wait for this request; it may be signed with the first blockhash",
-                ))
-            };
+        if record.status.approvals.iter().any(|info| info.decision == BLOCKHASH) {
+            if record.approvals.contains(&Bytes::from(statement.encode())) {
+                return Ok(());
+            }
+            return Err(Failure::new(
+                FailureCode::Conflict,
+                "the request already has a blockhash and accepts no other",
+            )
+            .hint("wait for this request; it may be signed with the first blockhash"));
         }
 
-        let wanted = Code::BlockhashMissing.as_str();
-        if record.state == State::Announced
-            && !record.status.reasons.iter().any(|reason| reason.code == wanted)
-        {
-            return Err(refuse(
-                FailureCode::NotYet,
-                "the request is not waiting for a blockhash",
-                "watch the request until it reports blockhash_missing; a blockhash sent earlier would expire",
-            ));
+        let lacks_blockhash = |reason: &v1::Reason| reason.code == Code::BlockhashMissing.as_str();
+        if record.state == State::Announced && !record.status.reasons.iter().any(lacks_blockhash) {
+            let message = "the request is not waiting for a blockhash";
+            let hint = "watch the request until it reports blockhash_missing; a blockhash sent earlier would expire";
+            return Err(Failure::new(FailureCode::NotYet, message).hint(hint));
         }
         Ok(())
     }
@@ -227,50 +217,20 @@ impl Requests {
     ) -> Result<v1::RequestStatus, Failure> {
         let statement = decode_statement(&bytes)?;
         let record = self.record(id).await?;
-        let Statement::Cancel(cancel) = statement.statement() else {
-            return Err(refuse(
-                FailureCode::Malformed,
-                "the statement is not a cancellation",
-                "sign a cancellation",
-            ));
-        };
-
-        if cancel.request != *id.as_bytes()
-            || cancel.common.cluster != self.cluster.cluster_id.as_str()
-        {
-            return Err(refuse(
-                FailureCode::Malformed,
-                "the cancellation is for another request",
-                "check the id",
-            ));
-        }
-        if statement.person() != record.initiator {
-            let message = "only the initiator may cancel";
-            return Err(refuse(
-                FailureCode::NotAuthorised,
-                message,
-                "approvers can reject the request instead",
-            ));
-        }
-
         let now_ms = clock::now_ms();
-        verify_statement(&*self.governance.policy_at(now_ms)?, &statement)?;
-        cancel
-            .common
-            .check_time(now_ms, SKEW_MS)
-            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
-
+        self.check_cancellation(&record, &statement, now_ms)?;
         if record.state == State::Cancelled {
             return Ok(record.status.clone());
         }
+
         let moved = self.store.advance(id, Move::plain(Event::Cancel, now_ms)).await;
         let moved = moved.map_err(|error| match error {
             StoreError::WrongState { found: State::Signing } if kind_of(&record).is_some() => {
-                refuse(
+                Failure::new(
                     FailureCode::Conflict,
                     "an attempt that relies on this retry may be signed, so it cannot be cancelled",
-                    FOLLOW_TRANSFER,
                 )
+                .hint(FOLLOW_TRANSFER)
             }
             error => from_store(error),
         })?;
@@ -278,13 +238,48 @@ impl Requests {
         let record = self.update(moved);
         log::info!(request = %id, "request cancelled");
         self.withdraw(&record, "cancelled");
+
         let status = self.status_after_closing(&record).await?;
         if kind_of(&record) == Some(PayloadKind::Transfer)
             && !self.transfers.transfer(id).await.map_err(from_store)?.is_closed()
         {
             let message = "the transfer has stopped, but an earlier attempt is or may be signed";
-            return Err(refuse(FailureCode::Conflict, message, FOLLOW_TRANSFER));
+            return Err(Failure::new(FailureCode::Conflict, message).hint(FOLLOW_TRANSFER));
         }
         Ok(status)
+    }
+
+    /// Checks that a statement is a current cancellation of this request by its initiator.
+    fn check_cancellation(
+        &self,
+        record: &Record,
+        statement: &SignedStatement,
+        now_ms: u64,
+    ) -> Result<(), Failure> {
+        let Statement::Cancel(cancel) = statement.statement() else {
+            return Err(Failure::new(
+                FailureCode::Malformed,
+                "the statement is not a cancellation",
+            )
+            .hint("sign a cancellation"));
+        };
+
+        if cancel.request != *record.id.as_bytes()
+            || cancel.common.cluster != self.cluster.cluster_id.as_str()
+        {
+            return Err(Failure::new(
+                FailureCode::Malformed,
+                "the cancellation is for another request",
+            )
+            .hint("check the id"));
+        }
+        if statement.person() != record.initiator {
+            let message = "only the initiator may cancel";
+            return Err(Failure::new(FailureCode::NotAuthorised, message)
+                .hint("approvers can reject the request instead"));
+        }
+
+        verify_statement(&*self.governance.policy_at(now_ms)?, statement)?;
+        check_current(&cancel.common, now_ms)
     }
 }

@@ -1,9 +1,6 @@
 //! Evaluates the requests that wait for a budget again, oldest first, because budgets refill.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_coordinator_store::{
     state::State,
@@ -44,13 +41,18 @@ impl Requests {
 
     /// Returns a request's access to the budget queue; `None` if the policy has no budgets.
     pub(super) fn queue_access(&self, policy: &Installed, intake: &Intake) -> Option<QueueAccess> {
-        let has_budgets = !policy.document().budgets().is_empty();
-        has_budgets.then(|| QueueAccess::new(self.budget_queue(), intake))
+        if policy.document().budgets().is_empty() {
+            return None;
+        }
+        Some(QueueAccess::new(self.budget_queue(), intake))
     }
 
     pub(super) fn waits_for_budget(&self, record: &Record) -> bool {
         record.status.reasons.iter().any(is_limit)
-            && self.governance.policy().is_ok_and(|it| waits_for_budget(it.document(), record))
+            && self
+                .governance
+                .policy()
+                .is_ok_and(|policy| waits_for_budget(policy.document(), record))
     }
 
     /// Runs a pass over the ready transfers and the waiting requests whenever one is due.
@@ -74,12 +76,11 @@ impl Requests {
         let Ok(policy) = self.governance.policy() else {
             return Vec::new();
         };
-        let records = self.live().values().map(|live| Arc::clone(&live.record)).collect::<Vec<_>>();
-        let by_age: BTreeMap<_, _> =
-            records.iter().map(|record| ((record.status.created_ms, record.id), record)).collect();
+        let mut by_age = self.live_records();
+        by_age.sort_by_key(|record| (record.status.created_ms, record.id));
 
-        let ready = by_age.values().rev().filter(|record| is_ready(&record.status));
-        let waiting = by_age.values().filter(|record| waits_for_budget(policy.document(), record));
+        let ready = by_age.iter().rev().filter(|record| is_ready(&record.status));
+        let waiting = by_age.iter().filter(|record| waits_for_budget(policy.document(), record));
         ready.chain(waiting).map(|record| record.id).collect()
     }
 

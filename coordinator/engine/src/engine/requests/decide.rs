@@ -18,8 +18,11 @@ use super::{
 use crate::{
     clock,
     division::Nodes,
-    engine::deadlines::Wake,
-    intake::{self, Intake, Stage, budgets::QueueAccess},
+    intake::{
+        self, Intake, Stage,
+        budgets::QueueAccess,
+        evaluation::{self, Conditions},
+    },
     keys::Key,
 };
 
@@ -52,9 +55,10 @@ impl Requests {
         // A new policy can add approvals or a delay to a transfer.
         let must_announce =
             arrived.is_none() && record.receipts.is_empty() && needs_first_seen_times(&record);
-        let signing_plan = token.zip(plan);
-        let signing_plan =
-            signing_plan.map(|(approved, plan)| SigningPlan { approved, plan, intake });
+        let signing_plan = match (token, plan) {
+            (Some(approved), Some(plan)) => Some(SigningPlan { approved, plan, intake }),
+            _ => None,
+        };
 
         let record = match (changed, arrived) {
             (true, Some(_)) => self.admit(record, arrived),
@@ -66,11 +70,9 @@ impl Requests {
             self.schedule(&record);
             match record.state {
                 State::Reserved | State::Signing => self.start_signing(record.id, signing_plan),
-                State::Denied => self.withdraw(&record, "denied"),
                 // The request of a denied transfer is released if an attempt is signed.
-                state if state == State::Released || is_being_closed(&record) => {
-                    self.withdraw(&record, "denied");
-                }
+                State::Denied | State::Released => self.withdraw(&record, "denied"),
+                _ if is_being_closed(&record) => self.withdraw(&record, "denied"),
                 State::Announced if must_announce => self.announce(&record),
                 _ => {}
             }
@@ -95,6 +97,7 @@ impl Requests {
                 (hold_back(failure, expires_ms), Reach::Reserve)
             }
         };
+
         match self.store.decide(id, None, evaluator, reach, clock::now_ms()).await {
             Ok(decided) => {
                 if !decided.changed {
@@ -109,7 +112,7 @@ impl Requests {
             Err(StoreError::WrongState { .. } | StoreError::NotFound) => self.refresh(id).await,
             Err(error) => {
                 log::error!(request = %id, %error, "failed to evaluate a request");
-                self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(id));
+                self.retry_after_store_error(id);
             }
         }
     }
@@ -144,17 +147,13 @@ impl Requests {
         nodes: Nodes,
         queue: Option<QueueAccess>,
     ) -> Judge {
-        let freeze = self.governance.freeze_description();
-        let may_lack_records = self.may_lack_records_for(intake, policy);
-        let evaluator = intake::judge(
-            Arc::clone(policy),
-            freeze,
-            intake,
+        let conditions = Conditions {
+            policy: Arc::clone(policy),
             stage,
-            nodes,
-            queue,
-            may_lack_records,
-        );
+            freeze: self.governance.freeze_description(),
+            may_lack_records: self.may_lack_records_for(intake, policy),
+        };
+        let evaluator = evaluation::judge(intake, conditions, nodes, queue);
         self.wait_for_acknowledgers(policy, intake, evaluator)
     }
 

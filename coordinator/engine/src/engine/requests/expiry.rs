@@ -20,6 +20,8 @@ const RECHECK_MS: u64 = 10_000;
 const RECHECKS_PER_INTERVAL: usize = 2_000;
 /// Interval for removing expired reservations and retrying refunds, in milliseconds.
 const QUOTA_INTERVAL_MS: u64 = 600_000;
+/// Delay before a request is checked again after a store error, in milliseconds.
+const STORE_RETRY_MS: u64 = 1_000;
 /// The id by which all requests that wait for a budget are scheduled, so that they share one pass.
 const BUDGET_PHASE: RequestId = RequestId::from_bytes([0; 32]);
 
@@ -43,24 +45,28 @@ fn next_check(record: &Record, recheck_ms: u64, now_ms: u64) -> u64 {
     let Some(needs) = &record.status.needs else {
         return end_ms;
     };
-    let time_alone = needs.groups.is_empty() && !is_ready(&record.status);
-    let next_ms = if needs.not_before_ms > now_ms {
+
+    let waits_only_for_time = needs.groups.is_empty() && !is_ready(&record.status);
+    let mut next_ms = if needs.not_before_ms > now_ms {
         needs.not_before_ms
-    } else if time_alone {
+    } else if waits_only_for_time {
         recheck_ms
     } else {
         end_ms
     };
     // Besides its approvals or delay, it can wait for a node to return or for a budget to refill.
-    let lacks_quota = record.status.reasons.iter().any(is_limit);
-    let quota_ms = if lacks_quota { recheck_ms } else { end_ms };
-    next_ms.min(quota_ms).min(end_ms)
+    if record.status.reasons.iter().any(is_limit) {
+        next_ms = next_ms.min(recheck_ms);
+    }
+    next_ms.min(end_ms)
 }
 
 /// Returns a request's expiry: its own, or that of the policy's rules if earlier.
 pub(super) fn expires_ms(record: &Record) -> u64 {
-    let by_rule = record.status.needs.as_ref().map_or(0, |needs| needs.expires_ms);
-    if by_rule == 0 { record.expires_ms } else { record.expires_ms.min(by_rule) }
+    match &record.status.needs {
+        Some(needs) if needs.expires_ms != 0 => record.expires_ms.min(needs.expires_ms),
+        _ => record.expires_ms,
+    }
 }
 
 impl Requests {
@@ -78,6 +84,10 @@ impl Requests {
             State::Reserved | State::Signing => self.schedule_recheck(record.id),
             _ => {}
         }
+    }
+
+    pub(super) fn retry_after_store_error(&self, id: RequestId) {
+        self.deadlines.add(clock::now_ms().saturating_add(STORE_RETRY_MS), Wake::Request(id));
     }
 
     /// Processes deadlines until shutdown.
@@ -120,10 +130,10 @@ impl Requests {
 
     async fn on_deadline(self: Arc<Self>, id: RequestId) {
         let Some(record) = self.peek(id) else { return };
-        let late = clock::now_ms() >= expires_ms(&record);
+        let has_expired = clock::now_ms() >= expires_ms(&record);
         match record.state {
             State::Announced if is_being_closed(&record) => self.refresh(id).await,
-            State::Announced | State::Reserved if late => self.expire(&record).await,
+            State::Announced | State::Reserved if has_expired => self.expire(&record).await,
             State::Announced if self.waits_for_budget(&record) => {
                 self.budget_check_due.notify_one();
                 self.schedule(&record);
@@ -148,7 +158,7 @@ impl Requests {
             Err(StoreError::Elsewhere) => self.schedule_recheck(record.id),
             Err(error) => {
                 log::error!(request = %record.id, %error, "failed to expire a request");
-                self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(record.id));
+                self.retry_after_store_error(record.id);
             }
         }
     }

@@ -26,19 +26,19 @@ impl HolderHistory {
 
     /// Adds the observations of a signing run. Returns whether a holder has failed in it, so that
     /// another division may succeed.
-    pub(super) fn add(&mut self, found: &Observations) -> bool {
-        let called = found.asked.iter().chain(&found.gave).chain(found.unproven.keys());
-        for node in called.filter(|node| !found.refused.contains(node)) {
+    pub(super) fn add(&mut self, run: &Observations) -> bool {
+        let called = run.asked.iter().chain(&run.contributed).chain(run.unproven.keys());
+        for node in called.filter(|node| !run.refused.contains(node)) {
             self.unreserved.remove(node);
         }
 
-        self.alarmed.extend(&found.alarms);
-        for node in &found.full {
+        self.alarmed.extend(&run.alarms);
+        for node in &run.out_of_quota {
             self.failures
                 .insert(*node, Failure::new(FailureCode::Limit, "too little quota is left"));
         }
-        self.failures.extend(found.unproven.clone());
-        !found.full.is_empty() || !found.unproven.is_empty()
+        self.failures.extend(run.unproven.clone());
+        !run.out_of_quota.is_empty() || !run.unproven.is_empty()
     }
 
     pub(super) const fn unreserved(&self) -> &BTreeSet<u16> {
@@ -65,10 +65,15 @@ impl HolderHistory {
     /// Returns the failure of a request that must not be tried again: a node has raised an alarm, or
     /// so many of `all` holders refuse the request itself that the rest can never reserve it.
     pub(super) fn final_failure(&self, all: &Nodes) -> Option<Failure> {
-        let codes = self.failures.values().filter(|it| is_final_refusal(it)).map(Failure::code);
+        let mut codes: Vec<FailureCode> = self
+            .failures
+            .values()
+            .filter(|failure| is_final_refusal(failure))
+            .map(Failure::code)
+            .collect();
         // A smaller share may fit when more holders are back.
-        let codes: Vec<FailureCode> = codes.filter(|code| *code != FailureCode::Limit).collect();
-        let are_too_few = all.up.len().saturating_sub(codes.len()) < usize::from(all.highest);
+        codes.retain(|code| *code != FailureCode::Limit);
+        let are_too_few = all.up.len().saturating_sub(codes.len()) < usize::from(all.threshold);
 
         let (code, hint) = match codes.first() {
             _ if !self.alarmed.is_empty() => (FailureCode::SecurityAbort, ALARM_HINT),

@@ -59,7 +59,7 @@ impl Default for RequestMetrics {
 impl RequestMetrics {
     /// Counts an ended request. Only the coordinator where it `arrived` does, so that coordinators
     /// sharing a store count it once.
-    pub(super) fn end(&self, record: &Record, arrived: Option<Instant>) {
+    pub(super) fn count_ended(&self, record: &Record, arrived: Option<Instant>) {
         let Some(arrived) = arrived else { return };
         self.ended.count(record.state);
         // A transfer's request has no signature of its own.
@@ -68,39 +68,44 @@ impl RequestMetrics {
         }
     }
 
-    /// Counts a signing run.
-    pub(super) fn run(&self, scheme: Purpose, begun: Instant, outcome: &Outcome) {
-        let (found, signed) = (&outcome.found, outcome.result.as_ref().ok());
-        let timings = self.signing.iter().find(|(of, _)| *of == scheme);
-        if let (Some(_), Some((_, timings))) = (signed, timings) {
+    pub(super) fn count_run(&self, scheme: Purpose, begun: Instant, outcome: &Outcome) {
+        let Outcome { result, observations } = outcome;
+        if result.is_ok()
+            && let Some((_, timings)) = self.signing.iter().find(|(other, _)| *other == scheme)
+        {
             timings.note(begun.elapsed());
         }
-        for node in found.asked.union(&found.refused) {
-            let turn = if signed.is_some_and(|it| it.signers.contains(&u32::from(*node))) {
-                "signed"
-            } else if found.alarms.contains(node) {
-                "alarm"
-            } else if found.full.contains(node) {
-                "no_room"
-            } else if found.refused.contains(node) {
-                "refused"
-            } else {
-                "unused"
-            };
-            self.signer_results.count((*node, turn));
+
+        for node in observations.asked.union(&observations.refused) {
+            let label =
+                if result.as_ref().is_ok_and(|signed| signed.signers.contains(&u32::from(*node))) {
+                    "signed"
+                } else if observations.alarms.contains(node) {
+                    "alarm"
+                } else if observations.out_of_quota.contains(node) {
+                    "no_room"
+                } else if observations.refused.contains(node) {
+                    "refused"
+                } else {
+                    "unused"
+                };
+            self.signer_results.count((*node, label));
         }
     }
 }
 
 impl Requests {
     pub(in crate::engine) fn report_requests(&self, scrape: &mut Scrape) {
-        let (mut live, mut first_ms) = (BTreeMap::<State, u64>::new(), u64::MAX);
+        let mut live = BTreeMap::<State, u64>::new();
+        let mut longest_wait_ms = 0;
+        let now_ms = clock::now_ms();
         for request in self.live().values().filter(|request| !request.is_transfer) {
             let record = &request.record;
             let count = live.entry(record.state).or_default();
             *count = count.saturating_add(1);
             if matches!(record.state, State::Reserved | State::Signing) {
-                first_ms = first_ms.min(record.status.updated_ms);
+                longest_wait_ms =
+                    now_ms.saturating_sub(record.status.updated_ms).max(longest_wait_ms);
             }
         }
 
@@ -116,8 +121,7 @@ impl Requests {
 
         self.report_budgets(scrape);
         scrape.put(&LIVE_LIMIT, &[], self.config.limits.live_requests);
-        let waited_ms = clock::now_ms().saturating_sub(first_ms);
-        scrape.put(&STUCK, &[], Milliseconds(waited_ms));
+        scrape.put(&STUCK, &[], Milliseconds(longest_wait_ms));
         self.metrics.waits.report(scrape, &WAIT, &[]);
         for (scheme, timings) in &self.metrics.signing {
             timings.report(scrape, &SIGNING, &[("scheme", scheme.as_str())]);
@@ -127,9 +131,9 @@ impl Requests {
     /// Reports how often a node was asked to sign, by result.
     pub(in crate::engine) fn report_signer_results(&self, scrape: &mut Scrape, node: u16) {
         let number = node.to_string();
-        for turn in SIGNER_RESULTS {
-            let labels = [("node", number.as_str()), ("result", turn)];
-            scrape.put(&SIGNERS, &labels, self.metrics.signer_results.of(&(node, turn)));
+        for result in SIGNER_RESULTS {
+            let labels = [("node", number.as_str()), ("result", result)];
+            scrape.put(&SIGNERS, &labels, self.metrics.signer_results.of(&(node, result)));
         }
     }
 

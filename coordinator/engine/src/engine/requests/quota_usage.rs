@@ -20,19 +20,23 @@ const MAX_SUMS: usize = 64;
 const LATEST_MS: u64 = u64::MAX >> 1;
 
 /// Parses a node's report. Returns `None` unless it matches the queried counters one to one.
-fn read(counters: &[LimitCounter], booked: &v1::Reservations) -> Option<Vec<Told>> {
-    if booked.meters.len() != counters.len() {
+fn read(counters: &[LimitCounter], report: &v1::Reservations) -> Option<Vec<Told>> {
+    if report.meters.len() != counters.len() {
         return None;
     }
-    let one = |(counter, reported): (&LimitCounter, &v1::CounterReservations)| -> Option<Told> {
+
+    let mut usage = Vec::new();
+    for (counter, reported) in counters.iter().zip(&report.meters) {
+        if reported.sums.len() > MAX_SUMS {
+            return None;
+        }
         let sums = reported.sums.iter().map(|sum| {
             let share = <[u8; 32]>::try_from(sum.part.as_ref()).ok()?;
             Some((sum.at_ms, QuotaShare::from_be_bytes(share)))
         });
-        let sums: Vec<_> = sums.collect::<Option<_>>()?;
-        (sums.len() <= MAX_SUMS).then(|| (counter.clone(), sums))
-    };
-    counters.iter().zip(&booked.meters).map(one).collect()
+        usage.push((counter.clone(), sums.collect::<Option<_>>()?));
+    }
+    Some(usage)
 }
 
 impl Requests {
@@ -67,8 +71,8 @@ impl Requests {
             let query = v1::QuotaQuery { meters: counters.iter().map(counter_to_wire).collect() };
             let body = coordinator_frame::Body::QuotaQuery(query);
             let usage = match link.call(body, self.config.signing.answer_timeout).await {
-                Ok(node_frame::Body::Reservations(booked)) => {
-                    read(counters, &booked).map(|usage| (usage, booked.since_ms))
+                Ok(node_frame::Body::Reservations(report)) => {
+                    read(counters, &report).map(|usage| (usage, report.since_ms))
                 }
                 Ok(_) => None,
                 Err(error) => {

@@ -12,7 +12,6 @@ use quorate_coordinator_store::{
     store::{RequestId, StoreError},
     transfer_machine::closing_run::NonSigningOutcome,
 };
-use quorate_policy::intent::SignedIntent;
 use quorate_proto::{
     cause::Cause,
     convert::reshare::{sharing_of, sharing_to_wire},
@@ -21,7 +20,7 @@ use quorate_proto::{
     v1::{self, FailureCode, coordinator_frame, node_frame},
 };
 
-use super::Requests;
+use super::{Requests, decode_stored_intent};
 use crate::{
     clock,
     keys::Key,
@@ -61,13 +60,11 @@ impl Requests {
     }
 
     async fn refund(&self, id: RequestId) -> Result<(), StoreError> {
-        let record = self.store.request(id).await?;
-        let signed_intent = record.status.signed_intent;
-        let damaged = StoreError::Damaged("a stored intent does not decode");
-        let signed = SignedIntent::decode(&signed_intent).map_err(|_| damaged)?;
+        let signed = decode_stored_intent(&self.store.request(id).await?)?;
         let Some(key) = self.key_lifecycle.keys().of_intent(&signed) else {
             return Ok(());
         };
+
         let subject = NonSigningSubject { signed, round: None };
         match self.collect_non_signing_commitments(&key, &subject).await {
             NonSigningOutcome::Unknown => Ok(()),
@@ -94,8 +91,7 @@ impl Requests {
         subject: &NonSigningSubject,
     ) -> NonSigningOutcome {
         let is_member = |link: &Link| key.package.index_of(&link.node()).is_some();
-        let mut members = key.package.nodes().values();
-        if !members.all(|node| self.links.by_node(node).is_some()) {
+        if !key.package.nodes().values().all(|node| self.links.by_node(node).is_some()) {
             return NonSigningOutcome::Unknown;
         }
 
@@ -111,7 +107,8 @@ impl Requests {
             subject.round.is_none() || is_member(link) || cause == Cause::MayBeSigned
         };
         let mut commitments = Vec::with_capacity(links.len());
-        let (mut all, mut refusals) = (true, BTreeMap::new());
+        let mut refusals = BTreeMap::new();
+        let mut is_member_missing = false;
         for (link, answer) in join_all(asked).await {
             match answer {
                 Ok(commitment) if self.is_non_signing_commitment(id, key, link, &commitment) => {
@@ -119,7 +116,7 @@ impl Requests {
                 }
                 Ok(_) => {
                     log::warn!(request = %id, node = link.index(), "dropped an invalid non-signing commitment");
-                    all &= !is_member(link);
+                    is_member_missing |= is_member(link);
                 }
                 Err(CallError::Refused(failure, cause))
                     if failure.code() == FailureCode::Conflict && objects(link, cause) =>
@@ -128,15 +125,18 @@ impl Requests {
                 }
                 Err(error) => {
                     log::info!(request = %id, node = link.index(), %error, "no non-signing commitment from this node");
-                    all &= !is_member(link);
+                    is_member_missing |= is_member(link);
                 }
             }
         }
 
         if !refusals.is_empty() {
-            return NonSigningOutcome::MayBeSigned { refusals };
+            NonSigningOutcome::MayBeSigned { refusals }
+        } else if is_member_missing {
+            NonSigningOutcome::Unknown
+        } else {
+            NonSigningOutcome::Committed(commitments)
         }
-        if all { NonSigningOutcome::Committed(commitments) } else { NonSigningOutcome::Unknown }
     }
 
     /// Returns whether a commitment is signed by this node, for this request and the key's active
@@ -166,15 +166,16 @@ impl Requests {
     /// Sends all commitments to every connected node. Returns until when each still holds a
     /// reservation; zero for none.
     async fn broadcast_refund(&self, id: RequestId, commitments: Vec<Bytes>) -> BTreeMap<u16, u64> {
-        let give_back = v1::Refund {
+        let refund = v1::Refund {
             intent_digest: Bytes::copy_from_slice(id.as_bytes()),
             waivers: commitments,
         };
         let links = self.links.all();
         let asked = links.iter().map(|link| {
-            let body = coordinator_frame::Body::Refund(give_back.clone());
+            let body = coordinator_frame::Body::Refund(refund.clone());
             async move { (link.index(), link.call(body, NODE_TIMEOUT).await) }
         });
+
         let mut kept = BTreeMap::new();
         for (node, answer) in join_all(asked).await {
             match answer {

@@ -8,10 +8,8 @@ use quorate_coordinator_store::{
     failure::from_store,
     log,
     state::{Event, State},
-    store::{Decision, EvidenceRow, Move, Record, Release, RequestId, StoreError},
+    store::{EvidenceRow, Move, Record, Release, RequestId, StoreError},
 };
-use quorate_policy::governance::Installed;
-use quorate_policy::wallet_selector::wallet_id;
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
@@ -20,7 +18,6 @@ use quorate_proto::{
 use super::{Requests, sign::AttemptOutcome};
 use crate::{
     clock,
-    intake::Intake,
     signing::{Culprit, Signed, SigningJob},
 };
 
@@ -36,38 +33,6 @@ pub(super) fn too_few_nodes() -> Failure {
         .hint("the request continues once enough nodes reconnect")
 }
 
-/// Builds the result of a dry run: the status that the request would have after submission.
-pub(super) fn dry_run_status(
-    intake: &Intake,
-    policy: &Installed,
-    decision: Decision,
-    now_ms: u64,
-) -> v1::RequestStatus {
-    let intent = intake.signed.intent();
-    let (state, reasons, needs) = match decision {
-        Decision::Deny(reasons) => (State::Denied, reasons, None),
-        // A transfer that needs only its relayer.
-        Decision::Wait(reasons, _) if reasons.is_empty() => (State::Approved, reasons, None),
-        Decision::Wait(reasons, needs) => (State::Announced, reasons, Some(needs)),
-        Decision::Approve(..) => (State::Approved, Vec::new(), None),
-    };
-
-    v1::RequestStatus {
-        request_id: Bytes::copy_from_slice(intake.id.as_bytes()),
-        state: state.wire().into(),
-        wallet: wallet_id(&intent.wallet).to_owned(),
-        idempotency_key: intent.idempotency_key.clone(),
-        signed_intent: intake.bytes.clone(),
-        reasons,
-        needs,
-        created_ms: now_ms,
-        updated_ms: now_ms,
-        intent_lines: intake.lines.clone(),
-        policy_hash: Bytes::copy_from_slice(policy.hash().as_bytes()),
-        ..Default::default()
-    }
-}
-
 impl Requests {
     /// Stores all signatures and the signed transaction in one transaction, then publishes them.
     pub(super) async fn release(
@@ -78,10 +43,12 @@ impl Requests {
     ) -> AttemptOutcome {
         let mut timings_us = signed.timings_us;
         if let Some(live) = self.live().get(&job.id) {
-            timings_us.extend(live.reserve_us.map(|us| ("reserve".to_owned(), us)));
-            timings_us.extend(
-                live.arrived.map(|arrived| ("total".to_owned(), clock::micros_since(arrived))),
-            );
+            if let Some(reserve_us) = live.reserve_us {
+                timings_us.insert("reserve".to_owned(), reserve_us);
+            }
+            if let Some(arrived) = live.arrived {
+                timings_us.insert("total".to_owned(), clock::micros_since(arrived));
+            }
         }
 
         let keys = PackageKeys(&job.key.package);
@@ -119,18 +86,15 @@ impl Requests {
     pub(super) async fn retry_or_expire(
         self: &Arc<Self>,
         record: &Record,
-        failure: Failure,
+        mut failure: Failure,
     ) -> AttemptOutcome {
         if clock::now_ms() < record.expires_ms {
             return AttemptOutcome::Retry(failure);
         }
 
         if record.state == State::Reserved {
-            return match self
-                .store
-                .advance(record.id, Move::plain(Event::Expire, clock::now_ms()))
-                .await
-            {
+            let step = Move::plain(Event::Expire, clock::now_ms());
+            return match self.store.advance(record.id, step).await {
                 Ok(record) => {
                     let record = self.update(record);
                     self.withdraw(&record, "expired");
@@ -140,7 +104,6 @@ impl Requests {
             };
         }
 
-        let mut failure = failure;
         failure.set_code(FailureCode::TimedOut);
         failure.message =
             format!("the request expired while it was being signed: {}", failure.message);
@@ -150,13 +113,14 @@ impl Requests {
         self.fail(record, failure).await
     }
 
+    /// Ends a request with a failure, and starts the refund of its quota.
     pub(super) async fn fail(
         self: &Arc<Self>,
         record: &Record,
         failure: Failure,
     ) -> AttemptOutcome {
         log::warn!(request = %record.id, code = ?failure.code(), reason = failure.message, "request failed");
-        let alarm = failure.code() == FailureCode::SecurityAbort;
+        let is_security_abort = failure.code() == FailureCode::SecurityAbort;
         match self.store.advance(record.id, Move::failed(failure, clock::now_ms())).await {
             Ok(record) => {
                 self.update(record);
@@ -166,7 +130,7 @@ impl Requests {
             }
             // Never retried automatically. A restart retries the request only if this failure was
             // never stored.
-            Err(error) if alarm && !matches!(error, StoreError::WrongState { .. }) => {
+            Err(error) if is_security_abort && !matches!(error, StoreError::WrongState { .. }) => {
                 log::error!(%error, "failed to store a security abort");
                 AttemptOutcome::Ended
             }
@@ -181,14 +145,14 @@ impl Requests {
         id: RequestId,
         error: StoreError,
     ) -> AttemptOutcome {
-        if matches!(error, StoreError::WrongState { .. }) {
-            self.refresh(id).await;
-            return AttemptOutcome::Ended;
+        match error {
+            StoreError::WrongState { .. } => {
+                self.refresh(id).await;
+                AttemptOutcome::Ended
+            }
+            StoreError::Elsewhere => AttemptOutcome::OwnedByPeer,
+            error => AttemptOutcome::Retry(from_store(error)),
         }
-        if error == StoreError::Elsewhere {
-            return AttemptOutcome::OwnedByPeer;
-        }
-        AttemptOutcome::Retry(from_store(error))
     }
 
     /// Records the signer sets whose shares combined to an invalid signature.

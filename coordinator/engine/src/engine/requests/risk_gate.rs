@@ -6,9 +6,9 @@
 
 pub(super) mod answer;
 
-use parking_lot::Mutex;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use quorate_coordinator_store::{
     log,
     state::State,
@@ -57,8 +57,7 @@ impl RiskGateClient {
     pub(super) fn new(config: &Config) -> Result<Self, RunError> {
         // The policy's timeout ends a call before this one does.
         let timeout = Duration::from_millis(Gate::MAX_TIMEOUT.as_ms());
-        let caller = config.gate.clone().map(|to| Caller::new(to, timeout));
-        let caller = caller.transpose();
+        let caller = config.gate.clone().map(|gate| Caller::new(gate, timeout)).transpose();
         Ok(Self {
             host: config.gate.as_ref().map(ToString::to_string),
             caller: caller.map_err(|error| RunError::Tls(format!("gate: {error}")))?,
@@ -87,19 +86,20 @@ impl RiskGateClient {
 
     /// Queries the gate. Returns its verified answer, or the reason why there is none.
     async fn ask(&self, gate: &Gate, question: &str) -> Result<SignedGateAnswer, String> {
-        let caller = self.caller.as_ref();
-        let caller = caller.ok_or("this coordinator's configuration has no [gate]")?;
-        let _place = self.slots.acquire().await;
-        let answer = caller.post(&[], question.into()).await;
-        let answer = answer.map_err(|error| error.to_string())?;
-        if answer.status != 200 {
-            return Err(format!("status {} in the place of 200", answer.status));
+        let caller =
+            self.caller.as_ref().ok_or("this coordinator's configuration has no [gate]")?;
+        let _slot = self.slots.acquire().await;
+        let response =
+            caller.post(&[], question.into()).await.map_err(|error| error.to_string())?;
+        if response.status != 200 {
+            return Err(format!("status {} in the place of 200", response.status));
         }
-        let said = answer::read(&answer.body)?;
-        if !said.verifies(gate, question) {
+
+        let answer = answer::read(&response.body)?;
+        if !answer.verifies(gate, question) {
             return Err("the signature is not by the policy's key over answer and question".into());
         }
-        Ok(said)
+        Ok(answer)
     }
 }
 
@@ -110,37 +110,43 @@ impl Requests {
         if record.state != State::Announced {
             return;
         }
-        let policy = self.governance.policy().ok();
-        let Some(gate) = policy.as_ref().and_then(|policy| policy.document().gate()) else {
-            return;
+        let Ok(policy) = self.governance.policy() else { return };
+        let Some(gate) = policy.document().gate() else { return };
+        let names_gate = |reason: &v1::Reason| {
+            reason.code == Code::Delay.as_str() && reason.rule == gate.id().as_str()
         };
-        let waits =
-            |it: &v1::Reason| it.code == Code::Delay.as_str() && it.rule == gate.id().as_str();
-        if !record.status.reasons.iter().any(waits) {
+        if !record.status.reasons.iter().any(names_gate) {
             return;
         }
-        let until_ms = record.status.created_ms;
-        let until_ms = until_ms.saturating_add(gate.timeout().as_ms());
+
+        let until_ms = record.status.created_ms.saturating_add(gate.timeout().as_ms());
         self.deadlines.add(until_ms, Wake::Request(record.id));
         if self.gate.begin(record.id, until_ms, clock::now_ms()) {
-            let (requests, gate, record) = (Arc::clone(self), gate.clone(), Arc::clone(record));
-            let asking = async move { requests.ask_gate(&gate, &record, until_ms).await };
-            let stopping = self.stopping.clone();
-            self.tasks.spawn(stopping.run_until_cancelled_owned(asking));
+            let requests = Arc::clone(self);
+            let gate = gate.clone();
+            let record = Arc::clone(record);
+            self.spawn_until_shutdown(
+                async move { requests.ask_gate(&gate, &record, until_ms).await },
+            );
         }
     }
 
     async fn ask_gate(self: &Arc<Self>, gate: &Gate, record: &Record, until_ms: u64) {
         let left = Duration::from_millis(until_ms.saturating_sub(clock::now_ms()));
-        let heard = tokio::time::timeout(left, self.query_gate(gate, record)).await;
-        let why = match heard.unwrap_or_else(|_| Err(format!("none within {}", gate.timeout()))) {
-            Ok(answer) => return self.store_gate_answer(record, &answer, until_ms).await,
-            Err(why) => why,
-        };
+        let answer = tokio::time::timeout(left, self.query_gate(gate, record)).await;
+        match answer.unwrap_or_else(|_| Err(format!("none within {}", gate.timeout()))) {
+            Ok(answer) => self.store_gate_answer(record, &answer, until_ms).await,
+            Err(why) => self.record_gate_silence(gate, record, why).await,
+        }
+    }
+
+    async fn record_gate_silence(&self, gate: &Gate, record: &Record, why: String) {
         self.gate.answers.count(None);
-        let (id, counts_as) = (gate.id().as_str(), gate.silence().as_str());
+        let id = gate.id().as_str();
+        let counts_as = gate.silence().as_str();
         let host = self.gate.host.as_deref();
         log::warn!(request = %record.id, gate = id, host, why, counts_as, "no answer from the risk gate");
+
         let detail = serde_json::json!({"gate": id, "why": why, "counts_as": counts_as});
         let noted = self.store.note("gate-silent", Some(record.id), detail, clock::now_ms());
         if let Err(error) = noted.await {
@@ -154,14 +160,16 @@ impl Requests {
         let intent = intake.signed.intent();
         let decoded = decode_intent(policy.document(), intent, &PackageKeys(&intake.key.package));
         let question = question(intent, &decoded.map_err(|refusal| refusal.to_string())?);
-        let said = self.gate.ask(gate, &question).await?;
-        self.gate.answers.count(Some(said.answer));
-        let statement = said.statement(gate, intent);
+
+        let signed = self.gate.ask(gate, &question).await?;
+        self.gate.answers.count(Some(signed.answer));
+
+        let statement = signed.statement(gate, intent);
         Ok(NewApproval {
             statement: statement.map_err(|error| error.to_string())?.encode().into(),
             info: v1::ApprovalInfo {
                 person: gate.id().to_string(),
-                decision: said.answer.to_string(),
+                decision: signed.answer.to_string(),
                 credential: MACHINE_CREDENTIAL.to_owned(),
                 issued_ms: clock::now_ms(),
             },
@@ -177,9 +185,10 @@ impl Requests {
         until_ms: u64,
     ) {
         while let Ok((intake, evaluator)) = self.evaluator_for_waiting(record) {
-            let (reach, now_ms) = (self.reach(&intake.key), clock::now_ms());
-            let kept = self.store.decide(record.id, Some(answer.clone()), evaluator, reach, now_ms);
-            match kept.await {
+            let reach = self.reach(&intake.key);
+            let now_ms = clock::now_ms();
+            match self.store.decide(record.id, Some(answer.clone()), evaluator, reach, now_ms).await
+            {
                 Ok(decided) => {
                     log::info!(request = %record.id, answer = answer.info.decision, "the risk gate has answered");
                     self.apply_decision(decided, None);

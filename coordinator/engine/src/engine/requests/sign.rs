@@ -1,7 +1,11 @@
 //! Takes a request from reservation to signature: runs its signing task, divides it again if nodes
 //! fail to reserve their quota shares, and schedules retries.
 
-use std::{collections::BTreeSet, sync::Arc, time::Instant};
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
@@ -11,9 +15,12 @@ use quorate_coordinator_store::{
     store::{Decision, Move, Record, RequestId},
     transfer_machine::is_being_closed,
 };
+use quorate_io::backoff::Backoff;
 use quorate_policy::limit_counter::LimitCounter;
-use quorate_proto::non_signing::max_evidence;
-use quorate_proto::v1::{self, Failure, FailureCode};
+use quorate_proto::{
+    non_signing::max_evidence,
+    v1::{self, Failure, FailureCode},
+};
 
 use super::{
     Requests,
@@ -41,7 +48,8 @@ pub(super) enum AttemptOutcome {
 /// The statements that nodes evaluate along with the intent.
 struct SupportingStatements {
     approvals: Vec<Bytes>,
-    receipts: Vec<Bytes>,
+    acknowledgements: Vec<Bytes>,
+    /// The signed intent of the replaced request; empty for none.
     replaced: Bytes,
 }
 
@@ -56,12 +64,12 @@ enum SignError {
 /// Returns a `LIMIT` failure if limits are the only reasons against a request.
 fn quota_failure(reasons: &[v1::Reason]) -> Option<Failure> {
     let first = reasons.first()?;
-    reasons.iter().all(is_limit).then(|| {
-        let messages = reasons.iter().map(|reason| reason.message.clone());
-        Failure::new(FailureCode::Limit, first.message.clone())
-            .hint(first.remedy.clone())
-            .reasons(messages)
-    })
+    if !reasons.iter().all(is_limit) {
+        return None;
+    }
+    let failure =
+        Failure::new(FailureCode::Limit, first.message.clone()).hint(first.remedy.clone());
+    Some(failure.reasons(reasons.iter().map(|reason| reason.message.clone())))
 }
 
 impl Requests {
@@ -72,17 +80,15 @@ impl Requests {
         id: RequestId,
         signing_plan: Option<SigningPlan>,
     ) {
-        {
-            let mut live = self.live();
-            let Some(live) = live.get_mut(&id) else {
-                return;
-            };
-            if live.is_signing || self.stopping.is_cancelled() {
-                return;
+        match self.live().get_mut(&id) {
+            Some(live) if !live.is_signing && !self.stopping.is_cancelled() => {
+                live.is_signing = true;
             }
-            live.is_signing = true;
+            _ => return,
         }
-        let (requests, load) = (Arc::clone(self), self.load.add());
+
+        let requests = Arc::clone(self);
+        let load = self.load.add();
         self.tasks.spawn(async move {
             let outcome = Box::pin(requests.attempt(id, signing_plan)).await;
             drop(load);
@@ -91,6 +97,7 @@ impl Requests {
         });
     }
 
+    /// Marks a request's signing task as ended, and schedules the next attempt if it needs one.
     fn finish_attempt(&self, id: RequestId, outcome: AttemptOutcome) {
         let mut table = self.live();
         let Some(live) = table.get_mut(&id) else {
@@ -105,30 +112,35 @@ impl Requests {
             }
             AttemptOutcome::Ended => return,
         };
+
         let config = &self.config.signing;
-        let doubled =
-            config.retry_first_ms.saturating_mul(1_u64.checked_shl(live.tries).unwrap_or(u64::MAX));
-        let pause_ms = doubled.min(config.retry_max_ms);
-        live.tries = live.tries.saturating_add(1).min(63);
+        let pauses = Backoff::new(
+            Duration::from_millis(config.retry_first_ms),
+            Duration::from_millis(config.retry_max_ms),
+        );
+        let pause_ms =
+            u64::try_from(pauses.nth(live.failed_attempts).as_millis()).unwrap_or(u64::MAX);
+        live.failed_attempts = live.failed_attempts.saturating_add(1);
         // Visible to callers, but the store keeps only the final result.
         live.status.send_modify(|status| status.failure = Some(failure));
         drop(table);
         self.deadlines.add(clock::now_ms().saturating_add(pause_ms), Wake::Request(id));
     }
 
+    /// Makes one attempt to sign a request.
     async fn attempt(
         self: &Arc<Self>,
         id: RequestId,
         mut signing_plan: Option<SigningPlan>,
     ) -> AttemptOutcome {
-        let Some(mut record) = self.peek(id) else {
+        let Some(record) = self.peek(id) else {
             return AttemptOutcome::Ended;
         };
         if let Err(failure) = clock::check_trusted() {
             return self.retry_or_expire(&record, failure).await;
         }
 
-        let intake = match signing_plan.as_mut().and_then(|it| it.intake.take()) {
+        let intake = match signing_plan.as_mut().and_then(|plan| plan.intake.take()) {
             Some(intake) => intake,
             None => match self.load_intake(&record).await {
                 Ok(intake) => intake,
@@ -136,68 +148,73 @@ impl Requests {
             },
         };
         // A node that missed the withdrawal would still sign.
-        if intake.embedded.iter().any(|it| it.state.is_final() || is_being_closed(it)) {
+        if intake
+            .embedded
+            .iter()
+            .any(|embedded| embedded.state.is_final() || is_being_closed(embedded))
+        {
             let failure =
                 Failure::new(FailureCode::Denied, "a transfer or retry of the attempt has stopped");
             return self.fail(&record, failure.hint("read the transfer's status again")).await;
         }
 
+        match self.sign_with_holders(record, &intake, signing_plan).await {
+            Ok(outcome) | Err(outcome) => outcome,
+        }
+    }
+
+    /// Signs a request, and divides it again whenever a holder fails. The error is the outcome of a
+    /// step that has ended the attempt early.
+    async fn sign_with_holders(
+        self: &Arc<Self>,
+        mut record: Arc<Record>,
+        intake: &Intake,
+        signing_plan: Option<SigningPlan>,
+    ) -> Result<AttemptOutcome, AttemptOutcome> {
         // The transaction that reserves a request may also move it to `Signing`.
         let is_first_run = signing_plan.is_some() || record.state == State::Reserved;
         let nodes = self.cluster.nodes.iter().map(|node| node.index);
         let mut holders =
             HolderHistory::new(if is_first_run { nodes.collect() } else { BTreeSet::new() });
+
         let mut signing_plan = match signing_plan {
             Some(signing_plan) => signing_plan,
-            None => match self.divide(&record, &intake, &holders).await {
-                Ok(signing_plan) => signing_plan,
-                Err(outcome) => return outcome,
-            },
+            None => self.divide(&record, intake, &holders).await?,
         };
-
         if record.state == State::Reserved {
-            record = match self.begin_signing(&record, &intake).await {
-                Ok(record) => record,
-                Err(outcome) => return outcome,
-            };
+            record = self.begin_signing(&record, intake).await?;
         }
 
         // Each further division leaves out another holder.
-        let mut last = no_longer_allowed(Vec::new());
+        let mut last_failure = no_longer_allowed(Vec::new());
         for _ in 0..=self.cluster.nodes.len() {
             let SigningPlan { approved, plan, .. } = &signing_plan;
             record = self
                 .collect_acknowledgements(&record, &intake.key, approved, &plan.holders())
                 .await;
-            let job = match self.signing_job(&record, &intake, signing_plan, &holders).await {
-                Ok(job) => job,
-                Err(outcome) => return outcome,
+            let job = self.signing_job(&record, intake, signing_plan, &holders).await?;
+
+            let error = match self.sign_as_planned(&job, &mut holders).await {
+                Ok(signed) => return Ok(self.release(&record, &job, signed).await),
+                Err(error) => error,
             };
 
-            let signed = self.sign_as_planned(&job, &mut holders).await;
-            if signed.is_err() {
-                // The nodes may know that one of an attempt's transfers has ended.
-                for embedded in &intake.embedded {
-                    self.announce_again(embedded.id);
-                }
+            // The nodes may know that one of an attempt's transfers has ended.
+            for embedded in &intake.embedded {
+                self.announce_again(embedded.id);
             }
-            match signed {
-                Ok(signed) => return self.release(&record, &job, signed).await,
-                Err(SignError::Other(SigningFailure::Retryable(failure))) => {
-                    return self.retry_unless_final(&record, &intake, &holders, failure).await;
+            match error {
+                SignError::Other(SigningFailure::Retryable(failure)) => {
+                    return Ok(self.retry_unless_final(&record, intake, &holders, failure).await);
                 }
-                Err(SignError::Other(SigningFailure::Permanent(failure))) => {
-                    return self.fail(&record, failure).await;
+                SignError::Other(SigningFailure::Permanent(failure)) => {
+                    return Ok(self.fail(&record, failure).await);
                 }
-                Err(SignError::Unreserved(failure)) => last = failure,
+                SignError::Unreserved(failure) => last_failure = failure,
             }
-
-            signing_plan = match self.divide(&record, &intake, &holders).await {
-                Ok(signing_plan) => signing_plan,
-                Err(outcome) => return outcome,
-            };
+            signing_plan = self.divide(&record, intake, &holders).await?;
         }
-        self.retry_unless_final(&record, &intake, &holders, last).await
+        Ok(self.retry_unless_final(&record, intake, &holders, last_failure).await)
     }
 
     /// Schedules a retry, unless the holders' answers end the request.
@@ -240,7 +257,7 @@ impl Requests {
             key: Arc::clone(&intake.key),
             signed_intent: record.status.signed_intent.clone(),
             approvals: statements.approvals,
-            receipts: statements.receipts,
+            receipts: statements.acknowledgements,
             replaced: statements.replaced,
             approved,
             proofs: ProofAnswers::of(&plan),
@@ -249,7 +266,7 @@ impl Requests {
             alarmed: holders.alarmed().clone(),
             turn,
             leads: self.store.leads(),
-            is_retry: self.live().get(&id).is_some_and(|live| live.tries > 0),
+            is_retry: self.is_retry(id),
         })
     }
 
@@ -268,34 +285,32 @@ impl Requests {
         intake: &Intake,
         replaced: Option<&[u8; 32]>,
     ) -> Result<SupportingStatements, Failure> {
-        let mut statements = SupportingStatements {
-            approvals: record.approvals.clone(),
-            receipts: record.receipts.values().cloned().collect(),
-            replaced: Bytes::new(),
-        };
-        for embedded in &intake.embedded {
-            statements.approvals.extend(embedded.approvals.iter().cloned());
-            statements.receipts.extend(embedded.receipts.values().cloned());
-        }
         let earlier = match replaced {
             Some(id) => Some(self.record(RequestId::from_bytes(*id)).await?),
             None => None,
         };
-        if let Some(earlier) = &earlier {
-            statements.approvals.extend(earlier.approvals.iter().cloned());
-            statements.receipts.extend(earlier.receipts.values().cloned());
-            statements.replaced = earlier.status.signed_intent.clone();
-        }
+        let mut records = vec![record];
+        records.extend(intake.embedded.iter().chain(&earlier).map(Arc::as_ref));
 
-        let others = intake.embedded.iter().chain(&earlier).map(Arc::as_ref);
-        let approved: Vec<&Record> = others.chain([record]).collect();
-        let of_approvals = self.approval_acknowledgements(&approved, &intake.key).await;
+        let approvals = records.iter().flat_map(|record| &record.approvals).cloned().collect();
+        let mut acknowledgements: Vec<Bytes> =
+            records.iter().flat_map(|record| record.receipts.values()).cloned().collect();
+
+        // If they do not all fit, those of the request's own approvals are left out first.
+        records.rotate_left(1);
+        let of_approvals = self.approval_acknowledgements(&records, &intake.key).await;
         // Nodes refuse a call with too many, and only a signer that was offline needs these. Each
         // reservation proof may add one.
-        let taken = statements.receipts.len().saturating_add(self.cluster.nodes.len());
+        let taken = acknowledgements.len().saturating_add(self.cluster.nodes.len());
         let space = max_evidence(intake.kind).saturating_sub(taken);
-        statements.receipts.extend(of_approvals.into_iter().take(space));
-        Ok(statements)
+        acknowledgements.extend(of_approvals.into_iter().take(space));
+
+        let replaced = earlier.map(|earlier| earlier.status.signed_intent.clone());
+        Ok(SupportingStatements {
+            approvals,
+            acknowledgements,
+            replaced: replaced.unwrap_or_default(),
+        })
     }
 
     /// Moves a request to `Signing`. From here on it may have been signed.
@@ -340,24 +355,24 @@ impl Requests {
 
         let begun = Instant::now();
         let outcome = self.signing.sign(job).await;
-        self.metrics.run(job.key.package.purpose(), begun, &outcome);
+        self.metrics.count_run(job.key.package.purpose(), begun, &outcome);
 
-        let found = outcome.found;
-        let has_failed_holder = holders.add(&found);
-        let unreserved = holders.unreserved() | &found.refused;
+        let observations = outcome.observations;
+        let has_failed_holder = holders.add(&observations);
+        let unreserved = holders.unreserved() | &observations.refused;
         self.remove_reservations(job.id, &(&planned & &unreserved)).await;
-        self.record_culprits(job.id, found.culprits).await;
-        self.raise_alarm(job.id, &found.alarms).await;
-        self.report_unexplained(job.id, found.unexplained).await;
+        self.record_culprits(job.id, observations.culprits).await;
+        self.raise_alarm(job.id, &observations.alarms).await;
+        self.report_unexplained(job.id, observations.unexplained).await;
 
         // The nodes' own reports replace an estimate that was wrong.
-        if !found.full.is_empty() {
+        if !observations.out_of_quota.is_empty() {
             let counters = job.plan.divisions.iter().map(|division| division.meter.clone());
             self.refresh_quota_usage(&counters.collect::<Vec<LimitCounter>>()).await;
         }
 
         // Too many signers have refused for good, unless an alarm or a share's size was the cause.
-        let is_refused = found.full.is_empty() && found.alarms.is_empty();
+        let is_refused = observations.out_of_quota.is_empty() && observations.alarms.is_empty();
         outcome.result.map_err(|error| match error {
             error if !has_failed_holder => SignError::Other(error),
             SigningFailure::Permanent(_) if is_refused => SignError::Other(error),
@@ -389,7 +404,7 @@ impl Requests {
             Err(failure) => return Err(self.retry_or_expire(record, failure).await),
         };
 
-        let mut asked = false;
+        let mut has_refreshed_usage = false;
         loop {
             // Once nodes have been asked, each division adds reservations, so none is made in vain.
             if record.state == State::Signing {
@@ -430,10 +445,10 @@ impl Requests {
             let Some(failure) = quota_failure(&reasons) else {
                 return Err(self.retry_or_expire(record, no_longer_allowed(reasons)).await);
             };
-            if !asked {
+            if !has_refreshed_usage {
                 // The estimates may be outdated, so refresh them before failing the request.
                 self.refresh_quota_usage(&self.limit_counters()).await;
-                asked = true;
+                has_refreshed_usage = true;
                 continue;
             }
 

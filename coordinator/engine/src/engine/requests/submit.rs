@@ -1,26 +1,61 @@
 //! Submission of requests, and dry runs.
 
 use std::{
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
+use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
     log,
     state::State,
-    store::{RequestId, versions::ConflictQuery},
+    store::{Decision, RequestId, versions::ConflictQuery},
 };
-use quorate_policy::payload::PayloadKind;
+use quorate_policy::{
+    governance::Installed, intent::SignedIntent, payload::PayloadKind, wallet_selector::wallet_id,
+};
 use quorate_proto::v1::{self, Failure};
 
-use super::{Requests, release};
+use super::{Requests, release::too_few_nodes};
 use crate::{
     clock,
     engine::conflicts,
     error::SubmitError,
-    intake::{self, Stage, budgets::QueueAccess},
+    intake::{self, Intake, Stage, budgets::QueueAccess},
 };
+
+/// Builds the result of a dry run: the status that the request would have after submission.
+fn dry_run_status(
+    intake: &Intake,
+    policy: &Installed,
+    decision: Decision,
+    now_ms: u64,
+) -> v1::RequestStatus {
+    let intent = intake.signed.intent();
+    let (state, reasons, needs) = match decision {
+        Decision::Deny(reasons) => (State::Denied, reasons, None),
+        // A transfer that needs only its relayer.
+        Decision::Wait(reasons, _) if reasons.is_empty() => (State::Approved, reasons, None),
+        Decision::Wait(reasons, needs) => (State::Announced, reasons, Some(needs)),
+        Decision::Approve(..) => (State::Approved, Vec::new(), None),
+    };
+
+    v1::RequestStatus {
+        request_id: Bytes::copy_from_slice(intake.id.as_bytes()),
+        state: state.wire().into(),
+        wallet: wallet_id(&intent.wallet).to_owned(),
+        idempotency_key: intent.idempotency_key.clone(),
+        signed_intent: intake.bytes.clone(),
+        reasons,
+        needs,
+        created_ms: now_ms,
+        updated_ms: now_ms,
+        intent_lines: intake.lines.clone(),
+        policy_hash: Bytes::copy_from_slice(policy.hash().as_bytes()),
+        ..Default::default()
+    }
+}
 
 impl Requests {
     /// Submits an intent. If it needs no approval, waits briefly for the signature.
@@ -34,7 +69,7 @@ impl Requests {
     /// requests are live; `UNAVAILABLE` if too many are being signed.
     pub(crate) async fn submit(
         self: &Arc<Self>,
-        bytes: prost::bytes::Bytes,
+        bytes: Bytes,
     ) -> Result<v1::RequestStatus, SubmitError> {
         self.check_accepting()?;
         let arrived = Instant::now();
@@ -53,18 +88,19 @@ impl Requests {
             };
 
         // Transfers and retries are not signed themselves.
-        let is_signed = matches!(intake.kind, None | Some(PayloadKind::Attempt));
-        let load = is_signed.then(|| self.load.admit(self.config.limits.signing_requests));
-        let load = match load.transpose() {
-            Ok(load) => load,
-            // A denial may be outdated: one during a freeze is evaluated again.
-            Err(busy) => {
-                let earlier = self.earlier_submission(&bytes).await;
-                return earlier
-                    .filter(|it| it.state() != v1::RequestState::Denied)
-                    .ok_or_else(|| busy.into());
+        let mut load = None;
+        if matches!(intake.kind, None | Some(PayloadKind::Attempt)) {
+            match self.load.admit(self.config.limits.signing_requests) {
+                Ok(guard) => load = Some(guard),
+                Err(busy) => {
+                    return match self.earlier_submission(&bytes).await {
+                        // A denial may be outdated: one during a freeze is evaluated again.
+                        Some(earlier) if earlier.state() != v1::RequestState::Denied => Ok(earlier),
+                        _ => Err(busy.into()),
+                    };
+                }
             }
-        };
+        }
 
         self.load_embedded(&mut intake).await?;
         let evaluator = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
@@ -72,17 +108,17 @@ impl Requests {
             self.submit_payload(&policy, &intake, evaluator, now_ms).await?
         } else {
             let row = intake.row(&policy, self.live_bound(None));
-            let decided = self.store.submit(row, evaluator, self.reach(&intake.key), now_ms);
-            decided.await?
+            self.store.submit(row, evaluator, self.reach(&intake.key), now_ms).await?
         };
 
-        let (fresh, key) = (decided.changed, Arc::clone(&intake.key));
+        let is_new = decided.changed;
+        let key = Arc::clone(&intake.key);
         let is_transfer = intake.kind == Some(PayloadKind::Transfer);
         let record = self.apply_decision(decided, Some((arrived, intake)));
         drop(load);
 
         // A request that is signed at once is logged when it ends.
-        if fresh && record.state != State::Signing {
+        if is_new && record.state != State::Signing {
             log::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request accepted");
             if record.state == State::Announced {
                 self.signing.prefetch_commitments(&key);
@@ -95,7 +131,7 @@ impl Requests {
         }
 
         if is_transfer && record.state == State::Announced {
-            if !fresh {
+            if !is_new {
                 // The store's answer to its first submission may have been lost.
                 self.load_request(record.id).await?;
             }
@@ -112,7 +148,7 @@ impl Requests {
     /// # Errors
     /// `UNAVAILABLE` at shutdown, and while the clock is not trusted.
     pub(in crate::engine) fn check_accepting(&self) -> Result<(), Failure> {
-        if self.draining.load(Ordering::Relaxed) {
+        if self.is_draining() {
             let failure =
                 Failure::new(v1::FailureCode::Unavailable, "the coordinator is shutting down");
             return Err(failure.hint("send the same bytes again in a moment"));
@@ -122,25 +158,26 @@ impl Requests {
 
     /// Returns the status of an earlier submission of exactly these bytes, if any.
     async fn earlier_submission(&self, bytes: &[u8]) -> Option<v1::RequestStatus> {
-        let signed = quorate_policy::intent::SignedIntent::decode(bytes).ok()?;
-        let id = RequestId::from_bytes(signed.digest());
-        let record = self.record(id).await.ok()?;
-        let same = record.status.signed_intent.as_ref() == bytes;
-        same.then(|| record.status.clone())
+        let signed = SignedIntent::decode(bytes).ok()?;
+        let record = self.record(RequestId::from_bytes(signed.digest())).await.ok()?;
+        if record.status.signed_intent.as_ref() != bytes {
+            return None;
+        }
+        Some(record.status.clone())
     }
 
-    /// Waits until a request is no longer being signed, for at most `patience`.
+    /// Waits until a request is no longer being signed, for at most `timeout`.
     async fn await_signature(
         &self,
         id: RequestId,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<v1::RequestStatus, Failure> {
         let mut status = self.watch(id).await?;
         let busy = |status: &v1::RequestStatus| {
             matches!(status.state(), v1::RequestState::Reserved | v1::RequestState::Signing)
         };
         // The latest status is the answer, however the wait ended.
-        drop(tokio::time::timeout(patience, status.wait_for(|status| !busy(status))).await);
+        drop(tokio::time::timeout(timeout, status.wait_for(|status| !busy(status))).await);
         let latest = status.borrow().clone();
         Ok(latest)
     }
@@ -149,10 +186,7 @@ impl Requests {
     ///
     /// # Errors
     /// Those of [`intake::read`].
-    pub(crate) async fn explain(
-        &self,
-        bytes: prost::bytes::Bytes,
-    ) -> Result<v1::RequestStatus, Failure> {
+    pub(crate) async fn explain(&self, bytes: Bytes) -> Result<v1::RequestStatus, Failure> {
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
         let mut intake = intake::read(
@@ -162,32 +196,22 @@ impl Requests {
             bytes,
         )?;
         self.load_embedded(&mut intake).await?;
+
         let queue = self.queue_access(&policy, &intake).map(QueueAccess::for_dry_run);
         let evaluator =
             self.evaluator_with_queue(&policy, &intake, Stage::New, self.nodes(&intake), queue);
         let evaluation =
             self.store.weigh(intake.id, evaluator, now_ms).await.map_err(from_store)?;
-        let mut status = release::dry_run_status(&intake, &policy, evaluation.decision, now_ms);
-        if status.state() == v1::RequestState::Approved && !self.signing.has_quorum(&intake.key) {
-            status.failure = Some(release::too_few_nodes());
-        }
-        let query = ConflictQuery::DryRun(intake.id, intake.conflict_keys);
-        self.warn_in_dry_run(&mut status, query).await?;
-        Ok(status)
-    }
 
-    /// Adds the warning about conflicting requests to the result of a dry run.
-    async fn warn_in_dry_run(
-        &self,
-        status: &mut v1::RequestStatus,
-        query: ConflictQuery,
-    ) -> Result<(), Failure> {
-        if conflicts::ended_unsigned(status) {
-            conflicts::annotate(
-                status,
-                &conflicts::find(&*self.store, query).await.map_err(from_store)?,
-            );
+        let mut status = dry_run_status(&intake, &policy, evaluation.decision, now_ms);
+        if status.state() == v1::RequestState::Approved && !self.signing.has_quorum(&intake.key) {
+            status.failure = Some(too_few_nodes());
         }
-        Ok(())
+        if conflicts::ended_unsigned(&status) {
+            let query = ConflictQuery::DryRun(intake.id, intake.conflict_keys);
+            let found = conflicts::find(&*self.store, query).await.map_err(from_store)?;
+            conflicts::annotate(&mut status, &found);
+        }
+        Ok(status)
     }
 }

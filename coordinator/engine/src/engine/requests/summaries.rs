@@ -1,13 +1,13 @@
 //! Collects the nodes' signed transaction summaries (`Readings` on the wire). They are fetched when
 //! a request is viewed or approved, never for a payment that needs no approval.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
@@ -20,7 +20,6 @@ use quorate_policy::{
     document::PolicyHash,
     evaluate::approval_times::has_approval_delay,
     governance::Installed,
-    intent::SignedIntent,
     reading::{SignedNodeSummary, TransactionSummary},
     statement::{Statement, header::outlast_delay},
     tally::SummaryComparison,
@@ -28,7 +27,7 @@ use quorate_policy::{
 use quorate_proto::v1::{self, Failure, FailureCode};
 use serde_json::json;
 
-use super::Requests;
+use super::{Requests, decode_stored_intent};
 use crate::{clock, intake::Intake, links::Link, tasks::join_all};
 
 /// Timeout for a node's summary, while an approver waits.
@@ -55,20 +54,16 @@ struct RequestSummaries {
     id: RequestId,
     policy: PolicyHash,
     lines: TransactionSummary,
-    given: Mutex<BTreeMap<u16, NodeSummary>>,
+    by_node: Mutex<BTreeMap<u16, NodeSummary>>,
 }
 
 impl RequestSummaries {
-    fn given(&self) -> MutexGuard<'_, BTreeMap<u16, NodeSummary>> {
-        self.given.lock()
-    }
-
     /// Returns whether the node's cached summary is still current.
     fn has_answer(&self, link: &Link) -> bool {
-        self.given().get(&link.index()).is_some_and(|given| {
-            given.boot_id == *link.boot_id()
-                && *given.signed.reading().policy() == self.policy
-                && given.records == records_digest(link)
+        self.by_node.lock().get(&link.index()).is_some_and(|summary| {
+            summary.boot_id == *link.boot_id()
+                && *summary.signed.reading().policy() == self.policy
+                && summary.records == records_digest(link)
         })
     }
 }
@@ -79,10 +74,15 @@ impl RequestSummaries {
 pub(super) struct SummaryCache(Mutex<VecDeque<Arc<RequestSummaries>>>);
 
 impl SummaryCache {
-    fn of(&self, intake: &Intake, policy: &Installed) -> Result<Arc<RequestSummaries>, Failure> {
-        let lock = || self.0.lock();
-        let is_it = |it: &&Arc<RequestSummaries>| it.id == intake.id && it.policy == *policy.hash();
-        if let Some(summaries) = lock().iter().find(is_it) {
+    fn get_or_insert(
+        &self,
+        intake: &Intake,
+        policy: &Installed,
+    ) -> Result<Arc<RequestSummaries>, Failure> {
+        let matches = |entry: &&Arc<RequestSummaries>| {
+            entry.id == intake.id && entry.policy == *policy.hash()
+        };
+        if let Some(summaries) = self.0.lock().iter().find(matches) {
             return Ok(Arc::clone(summaries));
         }
 
@@ -90,18 +90,18 @@ impl SummaryCache {
             id: intake.id,
             policy: *policy.hash(),
             lines: intake.summary(policy)?.lines,
-            given: Mutex::default(),
+            by_node: Mutex::default(),
         });
 
-        let mut summary_cache = lock();
+        let mut cache = self.0.lock();
         // Another task may have rendered it in the meantime.
-        if let Some(summaries) = summary_cache.iter().find(is_it) {
+        if let Some(summaries) = cache.iter().find(matches) {
             return Ok(Arc::clone(summaries));
         }
-        if summary_cache.len() >= CACHE_SIZE {
-            summary_cache.pop_front();
+        if cache.len() >= CACHE_SIZE {
+            cache.pop_front();
         }
-        summary_cache.push_back(Arc::clone(&fresh));
+        cache.push_back(Arc::clone(&fresh));
         Ok(fresh)
     }
 }
@@ -110,13 +110,13 @@ impl SummaryCache {
 ///
 /// # Errors
 /// `SECURITY_ABORT`, naming the nodes whose summary differs.
-pub(super) fn check_agreement(readings: &SummaryComparison) -> Result<(), Failure> {
-    let Some(objection) = readings.objection() else {
+pub(super) fn check_agreement(comparison: &SummaryComparison) -> Result<(), Failure> {
+    let Some(objection) = comparison.objection() else {
         return Ok(());
     };
     let failure = Failure::new(FailureCode::SecurityAbort, objection);
     Err(Failure {
-        culprits: readings.differing().into_iter().map(u32::from).collect(),
+        culprits: comparison.differing().into_iter().map(u32::from).collect(),
         ..failure.hint("tell the operators; the request can still be rejected")
     })
 }
@@ -146,8 +146,7 @@ impl Requests {
     ) -> Result<String, Failure> {
         let record = self.record(id).await?;
         if record.state != State::Announced {
-            let found = record.state;
-            return Err(from_store(StoreError::WrongState { found }));
+            return Err(from_store(StoreError::WrongState { found: record.state }));
         }
 
         let policy = self.governance.policy_at(clock::now_ms())?;
@@ -161,18 +160,17 @@ impl Requests {
 
         let lines = match self.parse_stored(&record) {
             Ok((intake, _)) => {
-                let readings = self.collect_summaries(&intake, &policy).await?;
+                let comparison = self.collect_summaries(&intake, &policy).await?;
                 if decision == Decision::Approve {
-                    check_agreement(&readings)?;
+                    check_agreement(&comparison)?;
                 }
-                readings.to_sign().to_vec()
+                comparison.to_sign().to_vec()
             }
             // A request that the policy no longer accepts can still be rejected.
             Err(_) if decision == Decision::Reject => record.status.intent_lines.clone(),
             Err(failure) => return Err(failure),
         };
-        let signed = SignedIntent::decode(&record.status.signed_intent)
-            .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
+        let signed = decode_stored_intent(&record).map_err(from_store)?;
 
         let common = self.governance.statement_header(person, credential)?;
         // A delay from approval has no known end until the last approval has arrived.
@@ -193,21 +191,21 @@ impl Requests {
         intake: &Intake,
         policy: &Installed,
     ) -> Result<SummaryComparison, Failure> {
-        let summaries = self.summary_cache.of(intake, policy)?;
+        let summaries = self.summary_cache.get_or_insert(intake, policy)?;
         let links = self.links.all();
         let unasked = links.iter().filter(|link| !summaries.has_answer(link));
         join_all(unasked.map(|link| self.fetch_summary(link, intake, &summaries))).await;
 
-        let mut given: Vec<NodeSummary> = summaries.given().values().cloned().collect();
+        let mut signed: Vec<SignedNodeSummary> =
+            summaries.by_node.lock().values().map(|summary| summary.signed.clone()).collect();
         // If too few nodes answer to outvote a lying one, operators can exclude it by draining and
         // stopping it.
-        given.retain(|given| {
-            let node = given.signed.reading().node();
+        signed.retain(|signed| {
+            let node = signed.reading().node();
             !self.signing.is_drained(node) || self.links.get(node).is_some()
         });
 
         let cluster = policy.document().without_retired_nodes(&self.cluster);
-        let signed: Vec<SignedNodeSummary> = given.into_iter().map(|given| given.signed).collect();
         Ok(SummaryComparison::compare(
             &cluster,
             summaries.policy,
@@ -219,18 +217,18 @@ impl Requests {
 
     /// Fetches and caches a node's summary. Raises one alert if it differs.
     async fn fetch_summary(&self, link: &Link, intake: &Intake, summaries: &RequestSummaries) {
-        let Some(given) = self.request_summary(link, intake).await else {
+        let Some(summary) = self.request_summary(link, intake).await else {
             return;
         };
-        let signed = given.signed.clone();
-        let before = summaries.given().insert(link.index(), given);
+        let signed = summary.signed.clone();
+        let before = summaries.by_node.lock().insert(link.index(), summary);
+
         let reading = signed.reading();
-        let differs = *reading.policy() == summaries.policy && *reading.lines() != summaries.lines;
-        if differs {
+        if *reading.policy() == summaries.policy && *reading.lines() != summaries.lines {
             self.signing.dissenters.insert(link);
-        }
-        if differs && before.is_none_or(|before| before.signed.reading() != reading) {
-            self.alert_summary_mismatch(summaries, &signed).await;
+            if before.is_none_or(|before| before.signed.reading() != reading) {
+                self.alert_summary_mismatch(summaries, &signed).await;
+            }
         }
     }
 
@@ -244,7 +242,8 @@ impl Requests {
         let answer = answer.await.ok()??;
         let v1::SignedReading { text, signature } = answer.reading?;
 
-        let (node, id) = (link.index(), intake.id);
+        let node = link.index();
+        let id = intake.id;
         let signed =
             SignedNodeSummary::verify(&self.cluster, id.as_bytes(), text.as_bytes(), &signature);
         let Some(signed) = signed.filter(|signed| signed.reading().node() == node) else {
@@ -262,7 +261,8 @@ impl Requests {
         summaries: &RequestSummaries,
         signed: &SignedNodeSummary,
     ) {
-        let (node, id) = (signed.reading().node(), summaries.id);
+        let node = signed.reading().node();
+        let id = summaries.id;
         log::error!(node, request = %id, "alert: a node signed a different transaction summary");
         let detail = json!({
             "node": node,
@@ -270,6 +270,7 @@ impl Requests {
             "signature": hex::encode(signed.signature()),
             "expected": summaries.lines.all(),
         });
+
         let store = Arc::clone(&self.store);
         // Use a separate task: the alert is raised only once, and the caller may be cancelled.
         let noting = self.tasks.spawn(async move {

@@ -31,8 +31,13 @@ pub(crate) enum Shortage {
     Quota,
 }
 
-/// The number of nodes that may fail, with the kind that runs out first. Negative if it has.
-pub(super) type Margin = (i64, Shortage);
+/// The number of nodes that may fail, with the kind that runs out first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Margin {
+    /// Negative if there are too few already.
+    pub(super) spare: i64,
+    pub(super) shortage: Shortage,
+}
 
 /// Returns the number of nodes beyond those that are needed.
 pub(super) fn beyond(nodes: usize, needed: usize) -> i64 {
@@ -83,14 +88,18 @@ impl HolderCapacity<'_> {
         // Only transfers need a strict quorum.
         let is_strict = is_strict && relayer_of(self.document, wallet.id.as_str()).is_some();
         let quorum = acknowledgement_quorum(self.holders, threshold, is_strict);
-        let acknowledging = self.available.iter().filter(|it| it.knows_all_keys).count();
-        let margin = (beyond(acknowledging, quorum), Shortage::Acknowledgements);
+        let acknowledging = self.available.iter().filter(|node| node.knows_all_keys).count();
+        let margin =
+            Margin { spare: beyond(acknowledging, quorum), shortage: Shortage::Acknowledgements };
 
-        let Some(start_ms) = window_ms.map(|it| clock::now_ms().saturating_sub(it)) else {
+        let Some(window_ms) = window_ms else {
             return margin;
         };
-        let with_quota = self.available.iter().filter(|it| it.quota_since_ms <= start_ms).count();
-        margin.min((beyond(with_quota, threshold.into()), Shortage::Quota))
+        let start_ms = clock::now_ms().saturating_sub(window_ms);
+        let with_quota =
+            self.available.iter().filter(|node| node.quota_since_ms <= start_ms).count();
+        margin
+            .min(Margin { spare: beyond(with_quota, threshold.into()), shortage: Shortage::Quota })
     }
 }
 
@@ -120,20 +129,25 @@ impl Supervisor {
     ) -> HolderCapacity<'p> {
         let mut demands: BTreeMap<_, BTreeSet<Demand>> = BTreeMap::new();
         for rule in document.rules().iter().filter(|rule| rule.effect == Effect::Allow) {
-            let window_ms = rule.limits.iter().filter_map(|it| Some(it.window?.as_ms())).max();
+            let window_ms =
+                rule.limits.iter().filter_map(|limit| Some(limit.window?.as_ms())).max();
             let demand = Demand {
                 window_ms,
                 is_strict: rule.is_strict,
                 is_for_large_amounts: rule.matches.amount_over.is_some(),
             };
-            let named = rule.matches.wallets.iter().flatten().map(Some);
-            for wallet in named.chain(rule.matches.wallets.is_none().then_some(None)) {
-                demands.entry(wallet).or_default().insert(demand);
+            if let Some(wallets) = &rule.matches.wallets {
+                for wallet in wallets {
+                    demands.entry(Some(wallet)).or_default().insert(demand);
+                }
+            } else {
+                demands.entry(None).or_default().insert(demand);
             }
         }
 
         // The history is the only source for a node that has not reported its capacity yet.
-        let (history, now_ms) = (self.governance.quota_holders(), clock::now_ms());
+        let history = self.governance.quota_holders();
+        let now_ms = clock::now_ms();
         let capacity = |node: &u16| {
             let quota_since_ms = history.since(*node, now_ms)?;
             let assumed =

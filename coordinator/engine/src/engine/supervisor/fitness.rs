@@ -4,11 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_policy::document::relayer::relayers;
-use quorate_proto::v1::NodeStatus;
 use quorate_proto::{
     v1::{
-        BackupQuery, BackupStatement, FailedCheck, FitnessEvidence, NodeStatement, node_query,
-        node_reply,
+        BackupQuery, BackupStatement, FailedCheck, FitnessEvidence, NodeStatement, NodeStatus,
+        node_query, node_reply,
     },
     verdict::name_nodes,
 };
@@ -73,8 +72,9 @@ impl Supervisor {
 
         let readiness = self.readiness();
         let blockers = readiness.blockers.into_iter();
-        let mut failed_checks =
-            Vec::from_iter(blockers.map(|it| failed(&it.reason, it.message, &it.hint)));
+        let mut failed_checks = Vec::from_iter(
+            blockers.map(|blocker| failed(&blocker.reason, blocker.message, &blocker.hint)),
+        );
         if failed_checks.is_empty() && (readiness.spare_nodes < 0 || self.has_key_without_spare()) {
             let message = "no node is spare for some key or rule".to_owned();
             failed_checks.push(failed("no_spare", message, "see `quorate node status`"));
@@ -119,13 +119,18 @@ impl Supervisor {
     async fn check_relayers(&self) -> Vec<FailedCheck> {
         let Ok(policy) = self.governance.policy() else { return Vec::new() };
         let since_ms = clock::now_ms().saturating_sub(RELAYER_GRACE_MS);
-        let names = Vec::from_iter(relayers(policy.document()).map(|it| it.id.to_string()));
+        let names =
+            Vec::from_iter(relayers(policy.document()).map(|relayer| relayer.id.to_string()));
         let check = |name: String| async move {
             let lease = self.queries.transfer_store().has_lease(name.clone(), since_ms);
-            let is_polling =
-                matches!(tokio::time::timeout(ANSWER_TIMEOUT, lease).await, Ok(Ok(true)));
-            let message = format!("relayer {name} is not polling");
-            (!is_polling).then(|| failed("relayer", message, "start it, or read its log"))
+            if matches!(tokio::time::timeout(ANSWER_TIMEOUT, lease).await, Ok(Ok(true))) {
+                return None;
+            }
+            Some(failed(
+                "relayer",
+                format!("relayer {name} is not polling"),
+                "start it, or read its log",
+            ))
         };
         join_all(names.into_iter().map(check)).await.into_iter().flatten().collect()
     }

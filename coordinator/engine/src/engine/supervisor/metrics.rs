@@ -41,7 +41,8 @@ const STOPPED: MetricDescriptor = MetricDescriptor::gauge(
 impl Supervisor {
     /// Exports metrics until shutdown.
     pub(super) async fn export_metrics(self: Arc<Self>, exporter: Exporter) {
-        let (cluster, stopping) = (self.cluster.cluster_id.to_string(), self.stopping.clone());
+        let cluster = self.cluster.cluster_id.to_string();
+        let stopping = self.stopping.clone();
         let fill = move |scrape: &mut Scrape| self.report(scrape);
         let exported = exporter.run(cluster, "coordinator".to_owned(), Box::new(fill));
         stopping.run_until_cancelled(exported).await;
@@ -57,9 +58,12 @@ impl Supervisor {
             host::certificate(scrape, "http", &files.cert);
         }
         host::clock(scrape, clock::check_trusted().is_ok());
-        let (policy, freeze) = (self.governance.policy_state(), self.governance.freeze_state());
+
+        let policy = self.governance.policy_state();
+        let is_frozen = self.governance.freeze_state().frozen;
         let suspended = self.governance.suspended_in_policy().len();
-        host::decisions(scrape, &policy, freeze.frozen, suspended);
+        host::decisions(scrape, &policy, is_frozen, suspended);
+
         self.store.report(scrape);
         self.requests.report_requests(scrape);
         self.requests.report_transfers(scrape);
@@ -78,7 +82,8 @@ impl Supervisor {
 
         let blamed = self.signing.blamed_nodes();
         for &node in &nodes {
-            let (number, link) = (node.to_string(), self.links.get(node));
+            let number = node.to_string();
+            let link = self.links.get(node);
             let labels = [("node", number.as_str())];
             scrape.put(&CONNECTED, &labels, link.is_some());
             scrape.put(&DRAINED, &labels, self.signing.is_drained(node));
@@ -100,22 +105,17 @@ impl Supervisor {
             }
         }
 
-        let is_of_today = |signers: &[u16]| signers.iter().all(|node| nodes.contains(node));
-        let stopped = self.signing.stopped_sets();
-        let stopped = stopped.iter().filter(|set| is_of_today(&set.signers));
-        scrape.put(&STOPPED, &[], stopped.count());
+        let mut stopped = self.signing.stopped_sets();
+        stopped.retain(|set| set.signers.iter().all(|node| nodes.contains(node)));
+        scrape.put(&STOPPED, &[], stopped.len());
     }
 
     fn report_readiness(&self, scrape: &mut Scrape) {
         let blockers = self.payment_blockers();
         scrape.put(&READY, &[], blockers.is_empty());
-        for blocker in PaymentBlocker::ALL {
-            let labels = [("reason", blocker.reason())];
-            scrape.put(
-                &BLOCKED,
-                &labels,
-                blockers.iter().any(|it| it.reason() == blocker.reason()),
-            );
+        for reason in PaymentBlocker::ALL.map(PaymentBlocker::reason) {
+            let is_blocking = blockers.iter().any(|blocker| blocker.reason() == reason);
+            scrape.put(&BLOCKED, &[("reason", reason)], is_blocking);
         }
         scrape.put(&SPARE, &[], self.spare_nodes());
     }

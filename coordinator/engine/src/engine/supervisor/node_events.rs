@@ -82,15 +82,15 @@ impl Supervisor {
             node_frame::Body::Receipt(receipt) => self.requests.on_acknowledgement(link, receipt),
             node_frame::Body::PoolEntries(list) => self.signing.record_entries(link, &list),
             node_frame::Body::PairAlarm(alarm) => {
-                let is_news = self.signing.record_alarm(link, &alarm);
-                if is_news {
+                if self.signing.record_alarm(link, &alarm) {
                     self.tasks.spawn(Arc::clone(self).store_alarm(link.index(), alarm));
                 }
             }
-            node_frame::Body::Evidence(said) => {
-                let (lifecycle, from) = (Arc::clone(&self.key_lifecycle), link.index());
+            node_frame::Body::Evidence(v1::Evidence { evidence }) => {
+                let lifecycle = Arc::clone(&self.key_lifecycle);
+                let from = link.index();
                 self.tasks.spawn(async move {
-                    lifecycle.record_evidence(Some(from), None, said.evidence).await;
+                    lifecycle.record_evidence(Some(from), None, evidence).await;
                 });
             }
             node_frame::Body::Failure(failure) => {

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use quorate_coordinator_store::{failure::from_store, log, store::News};
-use quorate_core::id::PartyIndex;
 use quorate_proto::v1::Failure;
 
 use super::Supervisor;
@@ -17,7 +16,7 @@ impl Supervisor {
                 news = self.store.news() => news,
                 () = self.stopping.cancelled() => return,
             };
-            let taken = match news {
+            let loaded = match news {
                 News::Step { kind, request: Some(id) } if kind != "alert" => {
                     self.requests.load_request(id).await
                 }
@@ -27,7 +26,7 @@ impl Supervisor {
                     Ok(())
                 }
             };
-            if let Err(failure) = taken {
+            if let Err(failure) = loaded {
                 log::error!(
                     reason = failure.message,
                     "failed to load a change made by another coordinator"
@@ -44,9 +43,8 @@ impl Supervisor {
             "key-order" => self.key_lifecycle.reload_operations().await,
             "node-drained" | "node-resumed" => {
                 let drained = self.store.drained().await.map_err(from_store)?;
-                let nodes = self.links.roster().by_index();
-                for number in nodes.map(|(index, _)| PartyIndex::get(index)) {
-                    self.signing.drain(number, drained.contains(&number));
+                for (index, _) in self.links.roster().by_index() {
+                    self.signing.drain(index.get(), drained.contains(&index.get()));
                 }
                 Ok(())
             }

@@ -145,39 +145,47 @@ impl Supervisor {
 
     /// Everything that blocks all payments.
     pub(super) fn payment_blockers(&self) -> Vec<PaymentBlocker> {
-        let trusts_clock = clock::check_trusted().is_ok();
         let frozen = self.governance.freeze_state().frozen;
-        let is_full = self.requests.is_full();
-        let checks = [
-            (self.requests.is_draining(), PaymentBlocker::ShuttingDown),
-            (!trusts_clock, PaymentBlocker::Clock),
-            (!self.store.is_writable(), PaymentBlocker::Store),
-            (frozen, PaymentBlocker::Frozen),
-            (is_full, PaymentBlocker::RequestLimit),
-        ];
-        let failed = checks.into_iter().filter(|(failed, _)| *failed);
-        let blockers = failed.map(|(_, blocker)| blocker);
-        blockers.chain(self.wallet_blocker(frozen)).collect()
+        let mut blockers = Vec::new();
+        if self.requests.is_draining() {
+            blockers.push(PaymentBlocker::ShuttingDown);
+        }
+        if clock::check_trusted().is_err() {
+            blockers.push(PaymentBlocker::Clock);
+        }
+        if !self.store.is_writable() {
+            blockers.push(PaymentBlocker::Store);
+        }
+        if frozen {
+            blockers.push(PaymentBlocker::Frozen);
+        }
+        if self.requests.is_full() {
+            blockers.push(PaymentBlocker::RequestLimit);
+        }
+        blockers.extend(self.wallet_blocker(frozen));
+        blockers
     }
 
     /// Returns the reason why no wallet can sign, if none can. One broken key or one demanding
     /// rule must not take all other payments off a load balancer.
     fn wallet_blocker(&self, frozen: bool) -> Option<PaymentBlocker> {
-        let Ok(policy) = self.governance.policy_at(clock::now_ms()) else {
+        let Ok(policy) = self.governance.policy() else {
             return Some(PaymentBlocker::NoPolicy);
         };
         let available = self.available_nodes(Some(&policy), frozen);
-        let (mut has_signers, mut blocker) = (BTreeMap::new(), PaymentBlocker::NoWallet);
+
+        let mut has_signers_by_key = BTreeMap::new();
+        let mut blocker = PaymentBlocker::NoWallet;
         for (key, margins) in self.wallet_margins(&policy, &available) {
-            let (spare, shortage) = *margins.end();
-            let has_signers = *has_signers.entry(key.id()).or_insert_with(|| {
+            let Margin { spare, shortage } = *margins.end();
+            let has_signers = *has_signers_by_key.entry(key.id()).or_insert_with(|| {
                 self.signing.has_signer_set(&key, &self.available_holders(&key, &available))
             });
-            blocker = match has_signers {
-                true if spare >= 0 => return None,
-                true => PaymentBlocker::NoQuorum(shortage),
-                false => PaymentBlocker::NoQuorum(Shortage::Signers),
-            };
+            if has_signers && spare >= 0 {
+                return None;
+            }
+            blocker =
+                PaymentBlocker::NoQuorum(if has_signers { shortage } else { Shortage::Signers });
         }
         Some(blocker)
     }
@@ -199,17 +207,19 @@ impl Supervisor {
     /// Returns how many more nodes may fail before some key cannot sign or some rule cannot pay;
     /// negative once one cannot.
     pub(super) fn spare_nodes(&self) -> i64 {
-        let policy = self.governance.policy_at(clock::now_ms()).ok();
+        let policy = self.governance.policy().ok();
         let available =
             self.available_nodes(policy.as_deref(), self.governance.freeze_state().frozen);
         let keys = self.key_lifecycle.keys().all();
-        let spare = keys.iter().filter(|key| !key.ended).map(|key| {
-            let holders = self.available_holders(key, &available);
-            beyond(holders.len(), key.package.params().threshold().into())
-        });
+
+        let of_keys = keys
+            .iter()
+            .filter(|key| !key.ended)
+            .map(|key| beyond(self.available_holders(key, &available).len(), key.threshold()));
         let wallets = policy.iter().flat_map(|policy| self.wallet_margins(policy, &available));
-        let spare = spare.chain(wallets.map(|(_, margins)| margins.start().0)).min();
-        spare.unwrap_or_else(|| beyond(available.len(), self.cluster.threshold.into()))
+        let of_wallets = wallets.map(|(_, margins)| margins.start().spare);
+        let least = of_keys.chain(of_wallets).min();
+        least.unwrap_or_else(|| beyond(available.len(), self.cluster.threshold.into()))
     }
 
     /// The nodes that would give a share now. A freeze of the whole cluster is reported by itself
@@ -218,12 +228,12 @@ impl Supervisor {
         let is_available = |status: &v1::NodeStatus| {
             let is_frozen = status.freeze.as_ref().is_some_and(|freeze| freeze.frozen);
             let theirs = status.policy.as_ref().map(|policy| &policy.hash[..]);
-            let follows = policy.is_none_or(|it| theirs == Some(&it.hash().as_bytes()[..]));
+            let follows = policy.is_none_or(|ours| theirs == Some(&ours.hash().as_bytes()[..]));
             status.can_sign() && follows && (frozen || !is_frozen)
         };
         let mut links = self.links.all();
         links.retain(|link| link.status().is_some_and(|status| is_available(&status)));
-        links.retain(|link| link.capacity().is_none_or(|it| !it.awaits_certificate));
+        links.retain(|link| link.capacity().is_none_or(|capacity| !capacity.awaits_certificate));
         let nodes = links.iter().map(|link| link.index());
         nodes.filter(|node| !self.is_drained(*node)).collect()
     }

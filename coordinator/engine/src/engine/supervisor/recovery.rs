@@ -29,7 +29,8 @@ impl Supervisor {
             let answer = tokio::time::timeout(ANSWER_TIMEOUT, asked).await.ok().flatten();
             // A node speaks only for itself.
             let node = link.index().into();
-            answer.into_iter().flat_map(|it| it.waits).map(move |it| RecoveryWait { node, ..it })
+            let waits = answer.unwrap_or_default().waits;
+            waits.into_iter().map(move |wait| RecoveryWait { node, ..wait })
         };
         let answers = join_all(self.links.all().into_iter().map(ask)).await;
         RecoveryWaits { waits: answers.into_iter().flatten().collect() }
@@ -45,14 +46,18 @@ impl Supervisor {
                 let mut has_changed = false;
                 for link in self.links.all() {
                     let Some(status) = link.status() else { continue };
-                    let before = match status.catching_up.is_empty() {
-                        true => digests.remove(&link.index()),
-                        false => digests.insert(link.index(), status.records.clone()),
+                    let before = if status.catching_up.is_empty() {
+                        digests.remove(&link.index())
+                    } else {
+                        digests.insert(link.index(), status.records.clone())
                     };
                     has_changed |= before.is_some_and(|before| before != status.records);
                 }
-                for link in self.links.all().iter().filter(|_| has_changed) {
-                    self.governance.sync_records(link).await;
+
+                if has_changed {
+                    for link in self.links.all() {
+                        self.governance.sync_records(&link).await;
+                    }
                 }
             }
         };

@@ -8,12 +8,12 @@ use quorate_coordinator_store::log;
 use quorate_core::{
     Error, Fault,
     ecdsa::{SigningRequest, blame::blame},
-    envelope::{Envelope, Kind},
+    envelope::Kind,
     id::SessionId,
 };
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
-use super::{Run, SignerSet, name};
+use super::{Run, SignerSet, Transcript, entry_to_wire};
 use crate::{links::CallError, signing::SILENT_MS, tasks::join_all};
 
 impl Run<'_> {
@@ -25,7 +25,7 @@ impl Run<'_> {
         set: &SignerSet,
         entry: &SessionId,
         request: &SigningRequest,
-        rounds: &[Vec<Vec<u8>>; 2],
+        transcript: &Transcript,
         error: &Error,
     ) -> bool {
         let Error::Aborted(abort) = error else {
@@ -35,8 +35,8 @@ impl Run<'_> {
             return false;
         }
 
-        let explanations = self.explanations(set, entry, rounds).await;
-        let [openings, responses] = rounds;
+        let explanations = self.explanations(set, entry, transcript).await;
+        let Transcript { openings, responses } = transcript;
         let roster = self.signing.links.roster();
         let verdict = match blame(roster, request, entry, openings, responses, &explanations) {
             Ok(verdict) => verdict,
@@ -47,8 +47,7 @@ impl Run<'_> {
         };
 
         for node in &verdict.unexplained {
-            let mut links = self.links.values();
-            if let Some(link) = links.find(|link| link.node() == *node) {
+            if let Some(link) = self.links.values().find(|link| link.node() == *node) {
                 link.deprioritise(SILENT_MS);
             }
         }
@@ -64,11 +63,11 @@ impl Run<'_> {
         &self,
         set: &SignerSet,
         entry: &SessionId,
-        [openings, responses]: &[Vec<Vec<u8>>; 2],
+        Transcript { openings, responses }: &Transcript,
     ) -> Vec<Vec<u8>> {
         let list = |envelopes: &[Vec<u8>]| envelopes.iter().cloned().map(Bytes::from).collect();
         let call = coordinator_frame::Body::EcdsaExplain(v1::EcdsaExplain {
-            entry: name(entry),
+            entry: entry_to_wire(entry),
             round1: list(openings),
             round2: list(responses),
         });
@@ -76,7 +75,8 @@ impl Run<'_> {
         let deadline = self.signing.config.answer_timeout;
         let links = set.iter().filter_map(|index| self.links.get(index));
         let calls = links.map(|link| {
-            let (link, call) = (Arc::clone(link), call.clone());
+            let link = Arc::clone(link);
+            let call = call.clone();
             async move {
                 let answer = link.call(call, deadline).await;
                 (link, answer)
@@ -94,15 +94,10 @@ impl Run<'_> {
                 _ => Err(CallError::WrongKind),
             });
 
-            let roster = self.signing.links.roster();
-            let own = |envelope: &Vec<u8>| {
-                Envelope::open(roster, envelope).is_ok_and(|opened| {
-                    opened.header().kind == Kind::EcdsaExplain
-                        && opened.header().from == link.node()
-                })
-            };
             match envelope {
-                Ok(envelope) if own(&envelope) => explanations.push(envelope),
+                Ok(envelope) if self.is_own(&link, Kind::EcdsaExplain, &envelope) => {
+                    explanations.push(envelope);
+                }
                 Ok(_) => {
                     log::warn!(
                         node = link.index(),

@@ -26,11 +26,6 @@ pub(crate) struct AddressRecordOutcome {
 }
 
 impl Governance {
-    /// Returns a snapshot of the governance records.
-    pub(crate) fn book(&self) -> Arc<RecordSet> {
-        self.policies.records()
-    }
-
     /// Converts the error of a refused addition or removal into a failure for the caller.
     pub(crate) fn address_failure(error: &AddressBookError) -> Failure {
         let (code, hint) = match error {
@@ -70,9 +65,10 @@ impl Governance {
     ) -> Result<AddressRecordOutcome, Failure> {
         let signed = signed_document(&request.document, &request.signatures)?;
         let record = RecordId::of_text(&signed.document);
-        let (book, now_ms) = self.store_address_record(&record, signed).await?;
+        let (records, now_ms) = self.store_address_record(&record, signed).await?;
+
         // A resubmission may carry any signatures, so the nodes get the accepted ones.
-        let nodes = match book.accepted(&record).map(|(accepted, _)| accepted) {
+        let nodes = match records.accepted(&record).map(|(accepted, _)| accepted) {
             Some(removal) if removal.is_stop() => self.deliver_stop(removal.clone()).await?,
             addition => {
                 let v1::Record { document, statements: signatures } =
@@ -82,8 +78,9 @@ impl Governance {
                 self.with_absent_nodes(self.broadcast_policy(&install).await)
             }
         };
+
         let effective_ms =
-            book.accepted_addition(&record).map_or(now_ms, |addition| addition.effective_ms);
+            records.accepted_addition(&record).map_or(now_ms, |addition| addition.effective_ms);
         Ok(AddressRecordOutcome { record, effective_ms, nodes })
     }
 
@@ -94,7 +91,7 @@ impl Governance {
         signed: SignedDocument,
     ) -> Result<(RecordSet, u64), Failure> {
         let _one_at_a_time = self.lock_administration().await;
-        let before = self.book();
+        let before = self.records();
         let now_ms = clock::now_ms();
         let is_known = before.follows(id);
         let signatures = signed.signatures.clone();

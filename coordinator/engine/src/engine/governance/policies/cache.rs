@@ -4,22 +4,21 @@
 //! as a freeze. A change builds a new set of records, stores it, and only then replaces the set
 //! here.
 
-use parking_lot::{RwLock, RwLockReadGuard};
 use std::sync::Arc;
 
+use parking_lot::{RwLock, RwLockReadGuard};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{OrderRow, PolicyRow};
 use quorate_policy::{
     cluster::ClusterFile,
     governance::{GovernanceError, Installed},
     quota_holders::QuotaHolderHistory,
-    records::{self, Acceptance, GovernanceRecord, Moment, RecordError},
+    records::{Acceptance, GovernanceRecord, Moment, RecordError, RecordSet},
 };
 use quorate_proto::v1::{Failure, FailureCode};
 
-use super::{is_address_record, no_policy, refused, signed_document};
+use super::{is_address_record, no_policy, signed_document};
 use crate::{
-    clock,
     engine::governance::{decode_statement, quota_holders::History},
     error::RunError,
 };
@@ -30,7 +29,7 @@ pub(in crate::engine::governance) struct RecordCache(RwLock<CacheState>);
 
 #[derive(Debug)]
 pub(super) struct CacheState {
-    pub(super) records: Arc<records::RecordSet>,
+    pub(super) records: Arc<RecordSet>,
     /// Cache of the policy in force. Reset when another policy takes effect or a credential is
     /// suspended.
     current: Option<Arc<Installed>>,
@@ -39,6 +38,66 @@ pub(super) struct CacheState {
     history: History,
     /// Derived from `history`.
     quota_holders: Arc<QuotaHolderHistory>,
+}
+
+fn mismatch(message: impl core::fmt::Display) -> RunError {
+    RunError::Mismatch(format!("its policies: {message}"))
+}
+
+/// Decodes the stored documents and actions, each with the time and the result of its acceptance.
+fn decode_records(
+    documents: &[(PolicyRow, Bytes)],
+    actions: &[OrderRow],
+) -> Result<Vec<(GovernanceRecord, Moment, Option<Acceptance>)>, RunError> {
+    let decode_acceptance = |bytes: &Bytes| {
+        Acceptance::decode(bytes)
+            .map_err(|error| mismatch(format!("a stored acceptance does not decode: {error}")))
+    };
+
+    let mut decoded = Vec::new();
+    for (row, acceptance) in documents {
+        let signed = signed_document(&row.document, &row.signatures);
+        let signed = signed.map_err(|failure| mismatch(failure.message))?;
+        let at = Moment::of_wall(row.installed_ms);
+        decoded.push((GovernanceRecord::Policy(signed), at, decode_acceptance(acceptance)?));
+    }
+
+    for row in actions {
+        let statements = row.statements.iter().map(|bytes| decode_statement(bytes));
+        let statements = statements.collect::<Result<Vec<_>, _>>().ok();
+        let actions = GovernanceRecord::stored(statements.unwrap_or_default());
+        if actions.is_empty() {
+            let message = "a stored order does not decode";
+            return Err(RunError::Mismatch(message.to_owned()));
+        }
+        let at = Moment::of_wall(row.accepted_ms);
+        let acceptance = decode_acceptance(&row.state)?;
+        decoded.extend(actions.into_iter().map(|action| (action, at, acceptance.clone())));
+    }
+    Ok(decoded)
+}
+
+/// Checks that restored records have lost no policy, and belong to this cluster.
+fn check_restored(records: &RecordSet, cluster: &ClusterFile) -> Result<(), RunError> {
+    // If a document cannot be parsed, do not fall back to its predecessor, which may permit
+    // more.
+    let lost = records.left_out().find(|(_, error)| match error {
+        RecordError::Policy(GovernanceError::Document(_)) => true,
+        RecordError::Policy(_) => records.newest().is_none(),
+        _ => false,
+    });
+    if let Some((_, error)) = lost {
+        return Err(mismatch(error));
+    }
+
+    if let Some(newest) = records.newest()
+        && *newest.document().cluster_id() != cluster.cluster_id
+    {
+        let found = newest.document().cluster_id();
+        let expected = &cluster.cluster_id;
+        return Err(mismatch(format!("they are for cluster {found}, this is {expected}")));
+    }
+    Ok(())
 }
 
 impl RecordCache {
@@ -52,51 +111,9 @@ impl RecordCache {
         actions: &[OrderRow],
         history: History,
     ) -> Result<Self, RunError> {
-        let mismatch = |message: String| RunError::Mismatch(format!("its policies: {message}"));
-        let acceptance = |bytes: &Bytes| {
-            let decoded = Acceptance::decode(bytes);
-            decoded
-                .map_err(|error| mismatch(format!("a stored acceptance does not decode: {error}")))
-        };
-
-        let mut known = Vec::new();
-        for (row, decision) in &rows {
-            let signed = signed_document(&row.document, &row.signatures);
-            let signed = signed.map_err(|failure| mismatch(failure.message))?;
-            let at = Moment::of_wall(row.installed_ms);
-            known.push((GovernanceRecord::Policy(signed), at, acceptance(decision)?));
-        }
-
-        for row in actions {
-            let statements = row.statements.iter().map(|bytes| decode_statement(bytes));
-            let statements = statements.collect::<Result<Vec<_>, _>>().ok();
-            let actions = GovernanceRecord::stored(statements.unwrap_or_default());
-            if actions.is_empty() {
-                let message = "a stored order does not decode";
-                return Err(RunError::Mismatch(message.to_owned()));
-            }
-            let at = Moment::of_wall(row.accepted_ms);
-            let decision = acceptance(&row.state)?;
-            known.extend(actions.into_iter().map(|action| (action, at, decision.clone())));
-        }
-
-        let records = records::RecordSet::restore(cluster.clone(), known).requiring_certificates();
-        // If a document cannot be parsed, do not fall back to its predecessor, which may permit
-        // more.
-        let lost = records.left_out().find(|(_, error)| match error {
-            RecordError::Policy(GovernanceError::Document(_)) => true,
-            RecordError::Policy(_) => records.newest().is_none(),
-            _ => false,
-        });
-        if let Some((_, error)) = lost {
-            return Err(mismatch(error.to_string()));
-        }
-
-        let found = records.newest().map(|newest| newest.document().cluster_id());
-        if let Some(found) = found.filter(|found| **found != cluster.cluster_id) {
-            let expected = &cluster.cluster_id;
-            return Err(mismatch(format!("they are for cluster {found}, this is {expected}")));
-        }
+        let decoded = decode_records(&rows, actions)?;
+        let records = RecordSet::restore(cluster.clone(), decoded).requiring_certificates();
+        check_restored(&records, cluster)?;
 
         let mut state = CacheState {
             records: Arc::new(records),
@@ -109,7 +126,7 @@ impl RecordCache {
             history,
             quota_holders: Arc::default(),
         };
-        state.follow();
+        state.update_derived();
         Ok(Self(RwLock::new(state)))
     }
 
@@ -127,8 +144,7 @@ impl RecordCache {
         let read = Self::load(cluster, rows, actions, history).map_err(|error| {
             Failure::new(FailureCode::Version, error.to_string()).hint("upgrade this coordinator")
         })?;
-        let read = read.0.into_inner();
-        *self.0.write() = read;
+        *self.0.write() = read.0.into_inner();
         Ok(())
     }
 
@@ -153,8 +169,9 @@ impl RecordCache {
         {
             let state = self.state();
             let found = state.records.in_force(&now).ok_or_else(no_policy)?;
-            let current = state.current.as_ref();
-            if let Some(current) = current.filter(|current| current.hash() == found.hash()) {
+            if let Some(current) = &state.current
+                && current.hash() == found.hash()
+            {
                 return Ok(Arc::clone(current));
             }
         }
@@ -167,40 +184,22 @@ impl RecordCache {
     }
 
     /// Returns the current records.
-    pub(in crate::engine::governance) fn records(&self) -> Arc<records::RecordSet> {
+    pub(in crate::engine::governance) fn snapshot(&self) -> Arc<RecordSet> {
         Arc::clone(&self.state().records)
     }
 
-    /// Returns the digest of the records. Nodes with the same records report the same digest.
-    pub(in crate::engine::governance) fn digest(&self) -> [u8; 32] {
-        self.state().records.digest(&Moment::of_wall(clock::now_ms()))
-    }
-
-    /// Returns a copy of the records with a newly submitted one added.
-    ///
-    /// # Errors
-    /// The reason why the record is refused.
-    pub(in crate::engine::governance) fn with(
-        &self,
-        record: GovernanceRecord,
-        now_ms: u64,
-    ) -> Result<records::RecordSet, Failure> {
-        let after = self.records().with(record, Moment::of_wall(now_ms));
-        after.map_err(|error| refused(&error))
-    }
-
     /// Replaces the records and adds the rows of new policies.
-    pub(super) fn replace(&self, records: records::RecordSet, rows: Vec<PolicyRow>) {
+    pub(super) fn replace(&self, records: RecordSet, rows: Vec<PolicyRow>) {
         let mut state = self.0.write();
         state.records = Arc::new(records);
         state.rows.retain(|old| rows.iter().all(|new| new.hash != old.hash));
         state.rows.extend(rows);
-        state.follow();
+        state.update_derived();
     }
 
     /// Returns the times at which the pending policy and the waiting additions take effect.
     pub(super) fn next_changes(&self, now_ms: u64) -> Vec<u64> {
-        let records = self.records();
+        let records = self.snapshot();
         let now = Moment::of_wall(now_ms);
         let additions =
             records.waiting_additions(&now).into_iter().map(|addition| addition.effective_ms);
@@ -212,7 +211,7 @@ impl RecordCache {
 
 impl CacheState {
     /// Updates the values that are derived from the records.
-    fn follow(&mut self) {
+    fn update_derived(&mut self) {
         self.current = None;
         self.history.follow(self.records.versions());
         self.quota_holders = Arc::new(self.history.quota_holders());

@@ -84,14 +84,14 @@ impl Governance {
     ) -> Result<(), Failure> {
         let _one_at_a_time = self.lock_administration().await;
         let now_ms = clock::now_ms();
-        let before = self.policies.records();
+        let before = self.records();
         let is_known = before.follows(id);
         let document = signed.clone();
         let after = off_runtime(move || {
             let after = before.with_restriction(&document, Moment::of_wall(now_ms));
             after.map_err(|error| restriction_failure(&error))
-        });
-        let after = after.await?;
+        })
+        .await?;
         if is_known {
             return Ok(());
         }
@@ -115,12 +115,12 @@ impl Governance {
     }
 
     pub(in crate::engine) fn report_restrictions(&self, scrape: &mut Scrape) {
-        let state = self.policies.state();
+        let records = self.records();
         let now = Moment::of_wall(clock::now_ms());
-        let all = state.records.restrictions(&now).map(|accepted| accepted.takes);
-        let all = all.fold(RestrictionStorage::default(), RestrictionStorage::and);
-        scrape.put(&IN_FORCE, &[], all.restrictions);
-        scrape.put(&LISTED, &[], all.addresses);
+        let sizes = records.restrictions(&now).map(|accepted| accepted.takes);
+        let total = sizes.fold(RestrictionStorage::default(), RestrictionStorage::and);
+        scrape.put(&IN_FORCE, &[], total.restrictions);
+        scrape.put(&LISTED, &[], total.addresses);
     }
 
     /// Returns the restrictions in force, except those in `have`, up to `max_bytes` in total.
@@ -131,23 +131,30 @@ impl Governance {
     ) -> Vec<v1::RestrictionInfo> {
         let state = self.policies.state();
         let now = Moment::of_wall(clock::now_ms());
-        let all = state.records.restrictions(&now);
-        let infos = all.filter_map(|accepted| {
-            let record =
-                Some(accepted.restriction.record).filter(|record| !have.contains(record))?;
-            let mut rows = state.rows.iter();
-            let row = rows.find(|row| row.hash.as_ref() == record.as_bytes())?;
-            Some(v1::RestrictionInfo {
+
+        let mut infos = Vec::new();
+        let mut size = 0_usize;
+        for accepted in state.records.restrictions(&now) {
+            let record = accepted.restriction.record;
+            if have.contains(&record) {
+                continue;
+            }
+            let Some(row) = state.rows.iter().find(|row| row.hash.as_ref() == record.as_bytes())
+            else {
+                continue;
+            };
+
+            let info = v1::RestrictionInfo {
                 document: row.document.clone(),
                 guardian: accepted.guardian.clone().unwrap_or_default(),
                 since_ms: accepted.since_ms,
-            })
-        });
-        let mut size = 0_usize;
-        let fits = |info: &v1::RestrictionInfo| {
+            };
             size = size.saturating_add(info.encoded_len());
-            size <= max_bytes
-        };
-        infos.take_while(fits).collect()
+            if size > max_bytes {
+                break;
+            }
+            infos.push(info);
+        }
+        infos
     }
 }

@@ -47,7 +47,10 @@ pub(in crate::engine::governance) fn check_new_version(
 
     let before = before.map(Installed::document);
     check_current_schema(before, after).map_err(refused)?;
-    before.map_or(Ok(()), |before| check_budget_ids(before, after).map_err(refused))
+    if let Some(before) = before {
+        check_budget_ids(before, after).map_err(refused)?;
+    }
+    Ok(())
 }
 
 /// Explains why a document does not take effect at once, one sentence per reason.
@@ -91,8 +94,11 @@ impl Governance {
         let signed = signed_document(&request.document, &request.signatures)?;
         let hash = PolicyHash::of(&signed.document);
         let now = Moment::of_wall(now_ms);
-        let before = self.policies.records().in_force(&now).cloned();
-        let after = self.policies.with(GovernanceRecord::Policy(signed.clone()), now_ms)?;
+        let records = self.records();
+        let before = records.in_force(&now);
+        let after = records
+            .with(GovernanceRecord::Policy(signed.clone()), now)
+            .map_err(|error| refused(&error))?;
 
         let is_submitted = |policy: &&Installed| *policy.hash() == hash;
         let pending = after.pending(&now).filter(is_submitted);
@@ -101,25 +107,25 @@ impl Governance {
 
         check_quota_holders(installed.document(), &self.cluster)
             .map_err(|error| refused(&error.into()))?;
-        if let Some(before) = before.as_ref()
+        if let Some(before) = before
             && installed.change() == Change::Tighten
         {
             check_tightening(before.document(), installed.document())
                 .map_err(|error| Failure::new(FailureCode::Denied, error.to_string()))?;
         }
-        self.check_networks(before.as_ref(), installed.document())?;
+        self.check_networks(before, installed.document())?;
         if before.is_none() {
             self.check_none_is_restored(&hash)?;
         }
         if origin == Origin::Activation {
-            check_new_version(before.as_ref(), installed.document())?;
+            check_new_version(before, installed.document())?;
         }
-        self.check_support(before.as_ref(), installed.document())?;
+        self.check_support(before, installed.document())?;
 
         let row = policy_row(&signed, installed.document().version(), now_ms);
-        let mut info = info(&row, installed.effective_ms(), false);
+        let mut info = info(&row, installed.effective_ms());
         info.change = installed.change().to_string();
-        info.waits = waits(before.as_ref(), installed, now_ms);
+        info.waits = waits(before, installed, now_ms);
         Ok((after, info))
     }
 

@@ -1,11 +1,11 @@
 //! Lists the changes that collect signatures, and those that wait for their delay.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
+use parking_lot::Mutex;
 use quorate_coordinator_store::{
     failure::from_store,
     store::{
@@ -24,16 +24,17 @@ use sha2::{Digest as _, Sha256};
 
 use super::{
     super::{
-        Governance,
+        Governance, now,
         policies::{has_started, off_runtime},
     },
-    malformed, not_open,
+    not_open,
 };
 use crate::{
     clock,
     collection::{
         AdditionSize, Collection, MAX_NAMES, Signers, Subject, describe_policy, describe_unfreeze,
     },
+    error::malformed,
 };
 
 /// The base of a proposal for the first policy.
@@ -43,14 +44,23 @@ const MIN_PREFIX: usize = 4;
 
 /// The size of each open proposal that is an addition, and `None` for each policy, so that a
 /// listing reads no document twice. An id is the hash of the document, so no entry goes stale.
-#[derive(Debug, Default)]
-pub(in crate::engine::governance) struct AdditionSizes(Mutex<SizesById>);
+pub(in crate::engine::governance) type AdditionSizes =
+    Mutex<BTreeMap<[u8; 32], Option<AdditionSize>>>;
 
-type SizesById = BTreeMap<[u8; 32], Option<AdditionSize>>;
+/// A stored proposal.
+struct OpenProposal {
+    proposal: Proposal,
+    /// `None` for a policy version.
+    addition: Option<AdditionSize>,
+}
 
-impl AdditionSizes {
-    fn lock(&self) -> MutexGuard<'_, SizesById> {
-        self.0.lock()
+impl OpenProposal {
+    /// Returns whether it can no longer be installed: it was installed by other means, or it is a
+    /// loosening of a policy whose successor is already pending.
+    fn is_obsolete(&self, records: &RecordSet) -> bool {
+        let loosens_policy = self.addition.is_none() && self.proposal.loosens;
+        records.follows(&RecordId::from_bytes(self.proposal.id))
+            || (loosens_policy && records.pending(&now()).is_some())
     }
 }
 
@@ -64,7 +74,8 @@ pub(super) fn policy_collection(
     let (version, signers) = match in_force {
         None => (1, Signers::Genesis(Arc::clone(cluster))),
         Some(policy) => {
-            let (document, authority) = (policy.document(), policy.document().authority());
+            let document = policy.document();
+            let authority = document.authority();
             let clause = if proposal.loosens { &authority.loosen } else { &authority.tighten };
             let signers = Signers::Clause(Arc::clone(policy), clause.clone());
             (document.version().saturating_add(1), signers)
@@ -91,18 +102,10 @@ pub(super) fn addition_collection(
 /// Returns the id under which the unfreeze of the standing freezes collects signatures, and those
 /// freezes.
 fn unfreeze_of(state: &v1::FreezeState) -> ([u8; 32], Vec<RecordId>) {
-    let names = state.standing.iter().filter_map(|one| one.record.as_ref().try_into().ok());
-    let mut names: Vec<[u8; 32]> = names.collect();
-    names.sort_unstable();
-    (Sha256::digest(names.concat()).into(), names.into_iter().map(RecordId::from_bytes).collect())
-}
-
-/// Returns whether a stored proposal can no longer be installed: it was installed by other means,
-/// or it is a loosening of a policy whose successor is already pending.
-fn is_obsolete(book: &RecordSet, proposal: &Proposal, size: Option<&AdditionSize>) -> bool {
-    let has_pending = book.pending(&Moment::of_wall(clock::now_ms())).is_some();
-    book.follows(&RecordId::from_bytes(proposal.id))
-        || size.is_none() && proposal.loosens && has_pending
+    let ids = state.standing.iter().filter_map(|freeze| freeze.record.as_ref().try_into().ok());
+    let mut ids: Vec<[u8; 32]> = ids.collect();
+    ids.sort_unstable();
+    (Sha256::digest(ids.concat()).into(), ids.into_iter().map(RecordId::from_bytes).collect())
 }
 
 impl Governance {
@@ -117,20 +120,20 @@ impl Governance {
         })
     }
 
-    /// Returns the stored proposals based on a policy, each with its size if it is an addition, and
-    /// all consents.
+    /// Returns the stored proposals based on a policy, and all consents.
     async fn stored_proposals(
         &self,
         base: &[u8; 32],
-    ) -> Result<(Vec<(Proposal, Option<AdditionSize>)>, Vec<Consent>), Failure> {
+    ) -> Result<(Vec<OpenProposal>, Vec<Consent>), Failure> {
         let stored = self.store.proposals(*base, clock::now_ms()).await;
         let (proposals, consents) = stored.map_err(from_store)?;
         let open: BTreeSet<_> = proposals.iter().map(|proposal| proposal.id).collect();
         self.addition_sizes.lock().retain(|id, _| open.contains(id));
+
         let mut sized = Vec::new();
         for proposal in proposals {
             let known = self.addition_sizes.lock().get(&proposal.id).cloned();
-            let size = match known {
+            let addition = match known {
                 Some(size) => size,
                 None => match self.read_addition_size(proposal.id).await {
                     // It was deleted since it was listed.
@@ -138,7 +141,7 @@ impl Governance {
                     size => size?,
                 },
             };
-            sized.push((proposal, size));
+            sized.push(OpenProposal { proposal, addition });
         }
         Ok((sized, consents))
     }
@@ -160,9 +163,9 @@ impl Governance {
         base: &[u8; 32],
     ) -> Result<Vec<[u8; 32]>, Failure> {
         let (proposals, _) = self.stored_proposals(base).await?;
-        let book = self.policies.records();
-        let obsolete = proposals.iter().filter(|(it, size)| is_obsolete(&book, it, size.as_ref()));
-        Ok(obsolete.map(|(proposal, _)| proposal.id).collect())
+        let records = self.records();
+        let obsolete = proposals.iter().filter(|open| open.is_obsolete(&records));
+        Ok(obsolete.map(|open| open.proposal.id).collect())
     }
 
     /// Returns every change that is collecting signatures: the unfreeze, then the proposals, oldest
@@ -179,29 +182,38 @@ impl Governance {
             by_subject.entry(consent.subject).or_default().push(consent);
         }
 
-        let (book, freeze) = (self.policies.records(), self.freeze_state());
-        let now = Moment::of_wall(clock::now_ms());
-        let has_pending = book.pending(&now).is_some();
+        let records = self.records();
+        let freeze = self.freeze_state();
         let mut all = Vec::new();
-        if let Some(policy) = policy.as_ref().filter(|_| freeze.frozen && freeze.lifts_ms == 0) {
+        if let Some(policy) = &policy
+            && freeze.frozen
+            && freeze.lifts_ms == 0
+        {
             let (id, freezes) = unfreeze_of(&freeze);
             let clause = policy.document().authority().unfreeze.clone();
             let signers = Signers::Clause(Arc::clone(policy), clause);
-            let own = by_subject.remove(&id).unwrap_or_default();
-            let unfreeze = Collection::new(id, Subject::Unfreeze(freezes), signers, &own);
-            all.push(unfreeze.with_freezes(book.standing(&now)));
+            let consents = by_subject.remove(&id).unwrap_or_default();
+            let unfreeze = Collection::new(id, Subject::Unfreeze(freezes), signers, &consents);
+            all.push(unfreeze.with_freezes(records.standing(&now())));
         }
 
-        for (proposal, size) in proposals {
-            if is_obsolete(&book, &proposal, size.as_ref()) {
-                continue;
+        let has_pending = records.pending(&now()).is_some();
+        for open in proposals.into_iter().filter(|open| !open.is_obsolete(&records)) {
+            let OpenProposal { proposal, addition } = open;
+            let consents = by_subject.remove(&proposal.id).unwrap_or_default();
+            match (addition, policy.as_ref()) {
+                (None, policy) => all.push(policy_collection(
+                    &self.cluster,
+                    policy,
+                    proposal,
+                    has_pending,
+                    &consents,
+                )),
+                (Some(size), Some(policy)) => {
+                    all.extend(addition_collection(policy, proposal, size, &consents));
+                }
+                (Some(_), None) => {}
             }
-            let (policy, own) =
-                (policy.as_ref(), by_subject.remove(&proposal.id).unwrap_or_default());
-            all.extend(match size {
-                Some(size) => policy.and_then(|it| addition_collection(it, proposal, size, &own)),
-                None => Some(policy_collection(&self.cluster, policy, proposal, has_pending, &own)),
-            });
         }
         Ok(all)
     }
@@ -223,13 +235,17 @@ impl Governance {
             let message = format!("a proposal's id has {MIN_PREFIX} to 64 hexadecimal digits");
             return Err(malformed(message));
         }
-        let (prefix, all) = (prefix.to_ascii_lowercase(), self.collections().await?);
-        let mut matches = all.iter().filter(|it| hex::encode(it.id).starts_with(&prefix));
+
+        let prefix = prefix.to_ascii_lowercase();
+        let all = self.collections().await?;
+        let mut matches =
+            all.iter().filter(|collection| hex::encode(collection.id).starts_with(&prefix));
         let found = matches.next().ok_or_else(not_open)?;
         if matches.next().is_some() {
             let message = format!("several proposals have an id that starts with {prefix}");
             return Err(Failure::new(FailureCode::Conflict, message).hint("give more digits"));
         }
+
         let document = match found.proposal() {
             Some(proposal) => self.proposal_text(proposal.id).await?,
             None => String::new(),
@@ -242,36 +258,43 @@ impl Governance {
 
     /// Returns the changes that have their quorum and wait for their delay or their certificate.
     pub(crate) fn delayed_changes(&self) -> Vec<v1::WaitingItem> {
-        let (book, now_ms) = (self.policies.records(), clock::now_ms());
+        let records = self.records();
+        let now_ms = clock::now_ms();
         let now = Moment::of_wall(now_ms);
-        let first = book.in_force(&now).filter(|policy| !has_started(policy, now_ms));
-        let versions = first.into_iter().chain(book.pending(&now)).map(|policy| {
-            let (id, loosens) = (policy.hash().as_bytes(), policy.change() == Change::Loosen);
-            let signatures = match book.accepted(&RecordId::from_bytes(*id)) {
+        let mut changes = Vec::new();
+
+        let first = records.in_force(&now).filter(|policy| !has_started(policy, now_ms));
+        for policy in first.into_iter().chain(records.pending(&now)) {
+            let id = policy.hash().as_bytes();
+            let loosens = policy.change() == Change::Loosen;
+            let signatures = match records.accepted(&RecordId::from_bytes(*id)) {
                 Some((GovernanceRecord::Policy(signed), _)) => signed.signatures.as_slice(),
                 _ => &[],
             };
-            let signers: BTreeSet<_> = signatures.iter().map(|it| it.person().to_owned()).collect();
-            v1::WaitingItem {
+            let signers: BTreeSet<_> =
+                signatures.iter().map(|signed| signed.person().to_owned()).collect();
+            changes.push(v1::WaitingItem {
                 signed: signers.into_iter().take(MAX_NAMES).collect(),
                 missing: Vec::from_iter(self.missing_votes(id)),
                 effective_ms: policy.effective_ms(),
                 ..describe_policy(id, policy.document().version(), loosens)
-            }
-        });
+            });
+        }
 
-        let freeze = Some(self.freeze_state()).filter(|state| state.lifts_ms > 0);
-        let unfreeze = freeze.map(|state| v1::WaitingItem {
-            effective_ms: state.lifts_ms,
-            ..describe_unfreeze(&unfreeze_of(&state).0)
-        });
+        let freeze = self.freeze_state();
+        if freeze.lifts_ms > 0 {
+            let (id, _) = unfreeze_of(&freeze);
+            changes
+                .push(v1::WaitingItem { effective_ms: freeze.lifts_ms, ..describe_unfreeze(&id) });
+        }
 
-        let additions = book.waiting_additions(&now).into_iter().map(|it| v1::WaitingItem {
-            signed: it.signers.iter().take(MAX_NAMES).map(ToString::to_string).collect(),
-            effective_ms: it.effective_ms,
-            ..AdditionSize::of_addition(&it.addition).describe(it.record.as_bytes())
-        });
-
-        versions.chain(unfreeze).chain(additions).collect()
+        for waiting in records.waiting_additions(&now) {
+            changes.push(v1::WaitingItem {
+                signed: waiting.signers.iter().take(MAX_NAMES).map(ToString::to_string).collect(),
+                effective_ms: waiting.effective_ms,
+                ..AdditionSize::of_addition(&waiting.addition).describe(waiting.record.as_bytes())
+            });
+        }
+        changes
     }
 }

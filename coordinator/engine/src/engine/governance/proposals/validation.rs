@@ -20,16 +20,17 @@ use tokio::sync::Semaphore;
 
 use super::{
     super::{
-        Governance,
+        Governance, now,
         policies::{check_new_version, off_runtime},
         verify_statement,
     },
     listing::{NO_POLICY, addition_collection, policy_collection},
-    malformed, not_authorised,
+    not_authorised,
 };
 use crate::{
     clock,
     collection::{AdditionSize, Collection, Signers},
+    error::malformed,
 };
 
 /// The time for which a proposal collects signatures.
@@ -44,7 +45,8 @@ fn invalid_policy(error: &dyn Display) -> Failure {
 }
 
 fn blocked_by(pending: &Installed) -> Failure {
-    let (version, from) = (pending.document().version(), format_utc(pending.effective_ms()));
+    let version = pending.document().version();
+    let from = format_utc(pending.effective_ms());
     let message = format!(
         "version {version} is pending until {from}; until then only a tightening is accepted"
     );
@@ -55,12 +57,13 @@ fn blocked_by(pending: &Installed) -> Failure {
 /// Validates a policy version, and returns whether it needs the quorum for a loosening.
 fn validate_policy(
     governance: &Governance,
-    book: &RecordSet,
+    records: &RecordSet,
     text: String,
     now_ms: u64,
 ) -> Result<bool, Failure> {
     let now = Moment::of_wall(now_ms);
-    let (cluster, current) = (&governance.cluster, book.in_force(&now));
+    let cluster = &governance.cluster;
+    let current = records.in_force(&now);
     let unsigned = SignedDocument { document: text.into_bytes(), signatures: Vec::new() };
     match install(current, cluster, &unsigned, now_ms) {
         Ok(_) | Err(GovernanceError::Unsigned { .. } | GovernanceError::Quorum { .. }) => {}
@@ -81,14 +84,12 @@ fn validate_policy(
     let loosens_from =
         |before: &Installed| classify(before.document(), &document).change == Change::Loosen;
     let loosens = current.is_none_or(loosens_from);
-    match book.pending(&now) {
-        Some(pending)
-            if loosens || pending.change() == Change::Tighten && loosens_from(pending) =>
-        {
-            Err(blocked_by(pending))
-        }
-        _ => Ok(loosens),
+    if let Some(pending) = records.pending(&now)
+        && (loosens || (pending.change() == Change::Tighten && loosens_from(pending)))
+    {
+        return Err(blocked_by(pending));
     }
+    Ok(loosens)
 }
 
 fn validate_addition(policy: &Installed, text: &str) -> Result<AdditionSize, Failure> {
@@ -141,8 +142,10 @@ impl Governance {
     /// # Errors
     /// `CONFLICT`, with the time from which a loosening is possible again.
     pub(crate) fn check_loosening_possible(&self) -> Result<(), Failure> {
-        let book = self.policies.records();
-        book.pending(&Moment::of_wall(clock::now_ms())).map_or(Ok(()), |it| Err(blocked_by(it)))
+        match self.records().pending(&now()) {
+            Some(pending) => Err(blocked_by(pending)),
+            None => Ok(()),
+        }
     }
 
     /// Validates a document, and returns its collection without any signature.
@@ -158,9 +161,11 @@ impl Governance {
             return Err(malformed(message));
         }
 
-        let (book, policy, now_ms) = (self.policies.records(), self.policy().ok(), clock::now_ms());
+        let records = self.records();
+        let policy = self.policy().ok();
+        let now_ms = clock::now_ms();
         let id = *PolicyHash::of(text.as_bytes()).as_bytes();
-        if book.follows(&RecordId::from_bytes(id)) {
+        if records.follows(&RecordId::from_bytes(id)) {
             let failure =
                 Failure::new(FailureCode::Conflict, "this document was already installed");
             return Err(failure.hint("`quorate cluster status` shows whether it still waits"));
@@ -175,12 +180,13 @@ impl Governance {
             expires_ms: now_ms.saturating_add(LIFETIME_MS),
         };
 
-        let (governance, slot) = (Arc::clone(self), VALIDATIONS.acquire().await);
+        let governance = Arc::clone(self);
+        let slot = VALIDATIONS.acquire().await;
         off_runtime(move || {
             let _held = slot;
             if RecordKind::of(text.as_bytes()).is_none() {
-                proposal.loosens = validate_policy(&governance, &book, text, now_ms)?;
-                let has_pending = book.pending(&Moment::of_wall(now_ms)).is_some();
+                proposal.loosens = validate_policy(&governance, &records, text, now_ms)?;
+                let has_pending = records.pending(&Moment::of_wall(now_ms)).is_some();
                 return Ok(policy_collection(
                     &governance.cluster,
                     policy.as_ref(),

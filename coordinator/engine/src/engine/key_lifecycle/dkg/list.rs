@@ -7,7 +7,7 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{KeyRow, KeyStage};
-use quorate_core::id::{NodeId, PartyIndex, RequestId};
+use quorate_core::id::RequestId;
 use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     states::{KeyStatus, ShareState, Stateful as _},
@@ -24,11 +24,10 @@ impl KeyLifecycle {
         rows.sort_by(|left, right| {
             left.created_ms.cmp(&right.created_ms).then_with(|| left.name.cmp(&right.name))
         });
-        let keys = self.keys.all().into_iter();
+
         let keys: BTreeMap<RequestId, Arc<Key>> =
-            keys.map(|key| (request_id_of(&key.row), key)).collect();
-        let info = |row: &KeyRow| self.key_info(row, keys.get(&request_id_of(row)));
-        rows.iter().map(info).collect()
+            self.keys.all().into_iter().map(|key| (request_id_of(&key.row), key)).collect();
+        rows.iter().map(|row| self.key_info(row, keys.get(&request_id_of(row)))).collect()
     }
 
     fn key_info(&self, row: &KeyRow, key: Option<&Arc<Key>>) -> v1::KeyInfo {
@@ -52,8 +51,9 @@ impl KeyLifecycle {
         info
     }
 
+    /// Adds what is known only about an active key.
     fn describe(&self, key: &Key, info: &mut v1::KeyInfo) {
-        let (key_id, now_ms) = (key.id(), clock::now_ms());
+        let key_id = key.id();
         info.key_id = Bytes::copy_from_slice(key_id.as_bytes());
         info.epoch = key.package.epoch().0;
         info.public_key = Bytes::copy_from_slice(&key.public_key);
@@ -65,11 +65,11 @@ impl KeyLifecycle {
         info.nodes = self.active_on(key);
         info.holders = self.holders_of(key);
 
-        let states = info.holders.iter().filter_map(|one| one.state.as_ref());
+        let states = info.holders.iter().filter_map(|holder| holder.state.as_ref());
         // A new store lacks the operation. One report is too little, because this state ends the
         // reminders to refresh.
         let retired = states.clone().filter(|state| state.is(ShareState::Retired));
-        let is_retired = retired.count() >= usize::from(key.package.params().threshold());
+        let is_retired = retired.count() >= key.threshold();
         let reported: BTreeSet<ShareState> = states.filter_map(|state| state.state()).collect();
 
         // Show the worst state that any node reports: a false report can only cause an alert.
@@ -83,10 +83,10 @@ impl KeyLifecycle {
             info.set_state(KeyStatus::Retired);
         }
 
-        if let Some(due) = self.refresh_schedule(key, now_ms) {
-            info.refresh_every_ms = due.every_ms;
-            info.refresh_due_ms = due.due_ms;
-            info.refresh_overdue = due.overdue;
+        if let Some(schedule) = self.refresh_schedule(key, clock::now_ms()) {
+            info.refresh_every_ms = schedule.every_ms;
+            info.refresh_due_ms = schedule.due_ms;
+            info.refresh_overdue = schedule.overdue;
         }
         if let Some(order) = self.operations.busy().get(&key_id) {
             info.order = Bytes::copy_from_slice(order.as_bytes());
@@ -96,24 +96,27 @@ impl KeyLifecycle {
 
     /// Returns the members of a key, and any other node that reports a state for it.
     fn holders_of(&self, key: &Key) -> Vec<v1::KeyHolder> {
-        let key_id = key.id();
-        let holder = |(number, node): (PartyIndex, NodeId)| {
+        let mut holders = Vec::new();
+        for (number, node) in self.links.roster().by_index() {
             let link = self.links.get(number.get());
             let index = key.package.index_of(&node);
-            let slim = |found: &v1::KeyState| {
-                // Certificate parts would make a list of many keys too large.
-                Some(v1::KeyState { certificate_part: Bytes::new(), ..found.clone() })
+            // Certificate parts would make a list of many keys too large.
+            let without_part = |state: &v1::KeyState| {
+                Some(v1::KeyState { certificate_part: Bytes::new(), ..state.clone() })
             };
-            let state = link.as_ref().and_then(|link| link.of_key(&key_id, slim));
-            (index.is_some() || state.is_some()).then(|| v1::KeyHolder {
-                node: u32::from(number.get()),
-                index: index.map_or(0, |index| u32::from(index.get())),
-                connected: link.is_some(),
-                member: index.is_some(),
-                state,
-            })
-        };
-        self.links.roster().by_index().filter_map(holder).collect()
+            let state = link.as_ref().and_then(|link| link.of_key(&key.id(), without_part));
+
+            if index.is_some() || state.is_some() {
+                holders.push(v1::KeyHolder {
+                    node: u32::from(number.get()),
+                    index: index.map_or(0, |index| u32::from(index.get())),
+                    connected: link.is_some(),
+                    member: index.is_some(),
+                    state,
+                });
+            }
+        }
+        holders
     }
 
     /// Returns the connected nodes' signatures that bind a key to its name.
@@ -129,13 +132,13 @@ impl KeyLifecycle {
 
     /// Returns the connected nodes that report a share of the active sharing.
     pub(crate) fn active_on(&self, key: &Key) -> Vec<u32> {
-        let (key_id, sharing) = (key.id(), sharing_to_wire(sharing_of(&key.package)));
+        let sharing = sharing_to_wire(sharing_of(&key.package));
         let is_active = |state: &v1::KeyState| {
             let is_same = state.sharing.as_ref().is_none_or(|own| *own == sharing);
-            (state.is(ShareState::Active) && is_same).then_some(())
+            Some(state.is(ShareState::Active) && is_same)
         };
         let links = self.links.all();
-        let active = links.iter().filter(|link| link.of_key(&key_id, is_active).is_some());
+        let active = links.iter().filter(|link| link.of_key(&key.id(), is_active) == Some(true));
         active.map(|link| u32::from(link.index())).collect()
     }
 }

@@ -16,11 +16,11 @@ use quorate_core::id::{KeyId, RequestId};
 use quorate_proto::{
     convert::protocol,
     states::{CeremonyStage, ShareState, Stateful as _},
-    v1::{self, FailureCode},
+    v1::{self, Failure, FailureCode},
 };
 use tokio::sync::mpsc;
 
-use super::{ceremony::Ceremony, refuse, request_id_of, stage};
+use super::{ceremony::Ceremony, request_id_of, stage};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link};
 
 /// Time that a node may be disconnected before its key generations are aborted.
@@ -59,12 +59,9 @@ impl KeyLifecycle {
     fn complete(self: &Arc<Self>, row: KeyRow) {
         let progress_queue = self.ceremonies.open(request_id_of(&row), BTreeMap::new());
         // There is no caller to inform; `ListKeys` shows the result.
-        let (out, _) = mpsc::channel(1);
-        self.tasks.spawn(Arc::clone(self).run_ceremony(
-            Ceremony::new(row, out),
-            progress_queue,
-            None,
-        ));
+        let (no_caller, _) = mpsc::channel(1);
+        let ceremony = Ceremony::new(row, no_caller);
+        self.tasks.spawn(Arc::clone(self).run_ceremony(ceremony, progress_queue, None));
     }
 
     /// Aborts the generations whose session on this node is lost, because the node is still
@@ -72,11 +69,9 @@ impl KeyLifecycle {
     pub(in crate::engine) fn end_lost_sessions(&self, index: u16) {
         let link = self.links.get(index);
         for request_id in self.ceremonies.lost(index, link.as_ref().map(|link| link.boot_id())) {
-            let failure = refuse(
-                FailureCode::Unavailable,
-                "it disconnected during the key generation",
-                "create a new key",
-            );
+            let failure =
+                Failure::new(FailureCode::Unavailable, "it disconnected during the key generation")
+                    .hint("create a new key");
             let aborted = v1::DkgProgress {
                 request_id: Bytes::copy_from_slice(request_id.as_bytes()),
                 failure: Some(failure),
@@ -125,10 +120,10 @@ impl KeyLifecycle {
         let members = self.committee(row);
         let has_status =
             |index: &u16| self.links.get(*index).and_then(|link| link.status()).is_some();
-        let claims = self.claims(&Bytes::copy_from_slice(&row.request_id));
+        let reports = self.reports_of(&row.request_id);
         members.iter().all(has_status)
-            && claims.len() < members.len()
-            && claims.iter().all(|(_, claim)| claim.is(ShareState::Pending))
+            && reports.len() < members.len()
+            && reports.values().all(|report| report.is(ShareState::Pending))
     }
 
     /// Calls [`Self::end_lost_sessions`] after the node has had time to reconnect.
@@ -165,20 +160,19 @@ impl KeyLifecycle {
         };
         row.request_id = request_id;
 
-        let claims = self.claims(&state.request_id);
-        let members: Vec<_> =
-            claims.iter().filter_map(|(index, _)| self.links.get(*index)).collect();
-        // Check every claimed key id: honest members know nothing about an invented one.
-        let key_ids: BTreeSet<KeyId> = claims
-            .iter()
-            .filter_map(|(_, claim)| protocol::key_id("key_id", &claim.key_id).ok())
+        let reports = self.reports_of(&state.request_id);
+        let members: Vec<_> = reports.keys().filter_map(|index| self.links.get(*index)).collect();
+        // Check every reported key id: honest members know nothing about an invented one.
+        let key_ids: BTreeSet<KeyId> = reports
+            .values()
+            .filter_map(|report| protocol::key_id("key_id", &report.key_id).ok())
             .collect();
         for key_id in &key_ids {
             row.imported |= self.is_reported_imported(key_id, &members, row.threshold).await;
         }
 
         let _one_at_a_time = self.governance.lock_administration().await;
-        if self.ceremonies.rows().contains_key(&request_id_of(&row)) {
+        if self.ceremonies.has(&request_id_of(&row)) {
             return;
         }
         if let Err(error) = self.store.add_key(row.clone()).await {
@@ -199,12 +193,7 @@ impl KeyLifecycle {
 
         let _one_at_a_time = self.governance.lock_administration().await;
         // In the meantime it may have been resumed, or its name reused.
-        let free = {
-            let rows = self.ceremonies.rows();
-            let mut named = rows.values().filter(|row| row.name == state.name);
-            named.all(|row| row.stage == KeyStage::Aborted)
-        };
-        if !free {
+        if self.ceremonies.is_name_taken(&state.name) {
             return;
         }
 
@@ -226,36 +215,37 @@ impl KeyLifecycle {
     /// Returns whether enough nodes report the same generation, and its key has not been refreshed
     /// or reshared since.
     fn is_corroborated(&self, state: &v1::KeyState) -> bool {
-        let same = |other: &v1::KeyState| {
-            (&other.name, &other.scheme, other.threshold, &other.nodes)
-                == (&state.name, &state.scheme, state.threshold, &state.nodes)
+        let agrees = |other: &&v1::KeyState| {
+            other.name == state.name
+                && other.scheme == state.scheme
+                && other.threshold == state.threshold
+                && other.nodes == state.nodes
         };
-        let claims = self.claims(&state.request_id);
         let threshold = usize::try_from(state.threshold).unwrap_or(usize::MAX);
-        claims.iter().all(|(_, claim)| claim.epoch == 0)
-            && claims.iter().filter(|(_, claim)| same(claim)).count()
-                >= threshold.max(usize::from(self.cluster.threshold))
+        let needed = threshold.max(usize::from(self.cluster.threshold));
+
+        let reports = self.reports_of(&state.request_id);
+        reports.values().all(|report| report.epoch == 0)
+            && reports.values().filter(agrees).count() >= needed
     }
 
     /// Returns each node's reported state of a generation.
-    fn claims(&self, request_id: &Bytes) -> Vec<(u16, v1::KeyState)> {
-        let links = self.links.all().into_iter();
-        let claims = links.filter_map(|link| {
+    fn reports_of(&self, request_id: &[u8]) -> BTreeMap<u16, v1::KeyState> {
+        let reports = self.links.all().into_iter().filter_map(|link| {
             let status = link.status()?;
-            let mut states = status.keys.iter();
-            let claim = states.find(|state| state.request_id == *request_id)?;
-            Some((link.index(), claim.clone()))
+            let report = status.keys.iter().find(|state| state.request_id == request_id)?;
+            Some((link.index(), report.clone()))
         });
-        claims.collect()
+        reports.collect()
     }
 
     /// Completes a generation, starting from what the nodes have reported so far.
     fn complete_with_nodes(self: &Arc<Self>, row: KeyRow) {
-        let claims = self.claims(&Bytes::copy_from_slice(&row.request_id));
+        let reports = self.reports_of(&row.request_id);
         self.ceremonies.record(row.clone());
         self.complete(row);
-        for (index, claim) in claims {
-            self.ceremonies.route_progress(index, part_of(&claim));
+        for (index, report) in reports {
+            self.ceremonies.route_progress(index, part_of(&report));
         }
     }
 
@@ -268,10 +258,10 @@ impl KeyLifecycle {
                 continue;
             };
 
-            let is_done = |row: &KeyRow| {
-                let pending = state.is(ShareState::Pending);
-                row.stage == KeyStage::Active && !pending
-                    || row.stage == KeyStage::Aborted && pending
+            let is_done = |row: &KeyRow| match row.stage {
+                KeyStage::Active => !state.is(ShareState::Pending),
+                KeyStage::Aborted => state.is(ShareState::Pending),
+                KeyStage::Running | KeyStage::Certified => false,
             };
             let row = match self.ceremonies.rows().get(&request_id) {
                 Some(row) if is_done(row) => continue,
@@ -284,8 +274,9 @@ impl KeyLifecycle {
 
             match row.stage {
                 KeyStage::Running => self.ceremonies.route_progress(link.index(), part_of(state)),
-                KeyStage::Certified => self.send_dkg_certificate(Arc::clone(link), &row),
-                KeyStage::Active => self.send_dkg_certificate(Arc::clone(link), &row),
+                KeyStage::Certified | KeyStage::Active => {
+                    self.send_dkg_certificate(Arc::clone(link), &row);
+                }
                 KeyStage::Aborted => self.resume(state, request_id).await,
             }
         }

@@ -14,7 +14,7 @@ use quorate_proto::{
 };
 
 use super::{
-    Operations, refuse,
+    Operations,
     submission::{MALFORMED_HINT, Submission},
 };
 
@@ -46,10 +46,10 @@ pub(super) fn verified(
         Err(KeyOperationError::Quorum { ignored, .. }) if !ignored.is_empty() => {
             let message = format!("a statement does not count: {}", ignored.join(", "));
             let hint = "sign it with a credential enrolled in the policy";
-            Err(refuse(FailureCode::NotAuthorised, message, hint))
+            Err(Failure::new(FailureCode::NotAuthorised, message).hint(hint))
         }
         Err(error @ KeyOperationError::TooMany { .. }) => {
-            Err(refuse(FailureCode::Malformed, error.to_string(), MALFORMED_HINT))
+            Err(Failure::new(FailureCode::Malformed, error.to_string()).hint(MALFORMED_HINT))
         }
         // No statement was ignored. The caller handles the error after merging the stored ones.
         Err(_) => Ok(all),
@@ -66,8 +66,8 @@ fn without_ignored(
         matches!(outcome, Err(KeyOperationError::Quorum { ignored, .. }) if !ignored.is_empty())
     };
 
-    let mut kept = Submission { matter: all.matter, statements: Vec::new(), signed: Vec::new() };
-    for (position, (bytes, signed)) in all.statements.into_iter().zip(&all.signed).enumerate() {
+    let mut kept = Submission { subject: all.subject, encoded: Vec::new(), signed: Vec::new() };
+    for (position, (bytes, signed)) in all.encoded.into_iter().zip(&all.signed).enumerate() {
         // A suspended key does not count alone, but does in a quorum that needs it.
         if is_ignored_alone(signed) {
             let later = all.signed.iter().skip(position.saturating_add(1));
@@ -76,7 +76,7 @@ fn without_ignored(
                 continue;
             }
         }
-        kept.statements.push(bytes);
+        kept.encoded.push(bytes);
         kept.signed.push(signed.clone());
     }
     kept
@@ -86,20 +86,26 @@ fn without_ignored(
 ///
 /// A statement by the credential's current key is preferred, and then the one that expires last.
 pub(super) fn merge(all: Submission, is_current: impl Fn(&SignedStatement) -> bool) -> Submission {
-    let rank = |it: &SignedStatement| (is_current(it), it.statement().common().expires_ms);
+    let rank =
+        |signed: &SignedStatement| (is_current(signed), signed.statement().common().expires_ms);
 
     let mut kept: Vec<(Bytes, SignedStatement)> = Vec::new();
-    for (bytes, signed) in all.statements.into_iter().zip(all.signed) {
-        let signer = (signed.person(), signed.credential());
-        match kept.iter_mut().find(|(_, it)| (it.person(), it.credential()) == signer) {
-            Some(earlier) if rank(&earlier.1) < rank(&signed) => *earlier = (bytes, signed),
+    for (bytes, signed) in all.encoded.into_iter().zip(all.signed) {
+        let same_credential = kept.iter_mut().find(|(_, earlier)| {
+            earlier.person() == signed.person() && earlier.credential() == signed.credential()
+        });
+        match same_credential {
+            Some((earlier_bytes, earlier)) if rank(earlier) < rank(&signed) => {
+                *earlier_bytes = bytes;
+                *earlier = signed;
+            }
             Some(_) => {}
             None => kept.push((bytes, signed)),
         }
     }
 
-    let (statements, signed) = kept.into_iter().unzip();
-    Submission { matter: all.matter, statements, signed }
+    let (encoded, signed) = kept.into_iter().unzip();
+    Submission { subject: all.subject, encoded, signed }
 }
 
 impl Operations {
@@ -115,13 +121,11 @@ impl Operations {
             return Ok(());
         }
 
-        Err(refuse(
-            FailureCode::Limit,
-            format!(
-                "{person} has opened {MAX_UNSTARTED} key operations that wait for signatures or expired in the last 24 hours"
-            ),
-            "complete some, have an operator cancel some, or submit all signatures at once with `quorate proposal send`",
-        ))
+        let message = format!(
+            "{person} has opened {MAX_UNSTARTED} key operations that wait for signatures or expired in the last 24 hours"
+        );
+        let hint = "complete some, have an operator cancel some, or submit all signatures at once with `quorate proposal send`";
+        Err(Failure::new(FailureCode::Limit, message).hint(hint))
     }
 }
 

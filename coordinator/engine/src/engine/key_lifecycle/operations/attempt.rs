@@ -10,7 +10,7 @@ use std::{
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::{
-    id::{Attempt, Epoch, KeyId, NodeId},
+    id::{Attempt, Epoch, KeyId, PartyIndex},
     reshare::Request,
 };
 use quorate_proto::{
@@ -21,7 +21,11 @@ use quorate_proto::{
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::CancellationToken;
 
-use super::{NodeProgress, OperationId, refuse, reshares::ReshareAuthority, table::Listener};
+use super::{
+    EpochAndAttempt, NodeProgress, OperationId,
+    history::history_of,
+    reshares::{Halt, ReshareAuthority},
+};
 use crate::{
     engine::key_lifecycle::KeyLifecycle,
     keys::Key,
@@ -45,34 +49,61 @@ const TICK: Duration = Duration::from_millis(200);
 /// Capacity of the progress queue.
 const PROGRESS_QUEUE: usize = 256;
 
+/// The receiver of the nodes' progress reports for a running attempt.
+#[derive(Debug)]
+pub(super) struct Listener {
+    /// The sharing being created.
+    target: EpochAndAttempt,
+    /// The participants' node numbers. Messages from other nodes are ignored.
+    participants: BTreeSet<u16>,
+    /// Whether the operation covers more than this key.
+    is_batch: bool,
+    sender: mpsc::Sender<NodeProgress>,
+}
+
+impl Listener {
+    fn is_for(&self, target: EpochAndAttempt, number: u16) -> bool {
+        self.target == target && self.participants.contains(&number)
+    }
+}
+
 /// The state of a running attempt.
 struct RunningAttempt {
     key_id: KeyId,
-    place: (Epoch, Attempt),
+    epoch: Epoch,
+    attempt: Attempt,
     /// Each participant's node number, and the boot id under which its session began.
     boots: BTreeMap<u16, Option<[u8; 16]>>,
-    gone: BTreeMap<u16, Instant>,
+    disconnected_since: BTreeMap<u16, Instant>,
+    /// The certificate parts received so far, by node.
     parts: BTreeMap<u16, Bytes>,
-    complete: Option<Instant>,
-    handed: bool,
+    parts_complete_since: Option<Instant>,
+    has_sent_parts: bool,
 }
 
-/// The result of an attempt. The inner error fails the attempt. The outer error ends all work on
-/// the key, and is `None` at shutdown.
-type AttemptResult = Result<Result<(), Failure>, Option<Failure>>;
+/// The way in which an attempt has ended.
+pub(super) enum AttemptOutcome {
+    /// Its certificate, or a later one, is stored.
+    Certified,
+    /// Another attempt may succeed.
+    Failed(Failure),
+    /// No other attempt may follow.
+    Halted(Halt),
+}
 
 /// Returns whether a node reports a record of a key.
 fn knows(link: &Link, key_id: &KeyId) -> bool {
     link.of_key(key_id, |_| Some(())).is_some()
 }
 
-fn named(number: u16, mut failure: Failure) -> Failure {
+/// Adds the number of the node that reported a failure to its message.
+fn from_node(number: u16, mut failure: Failure) -> Failure {
     failure.message = format!("node {number}: {}", failure.message);
     failure
 }
 
-fn cancelled() -> Failure {
-    refuse(FailureCode::Aborted, "the key operation was cancelled", "")
+fn cancelled() -> Halt {
+    Halt::Failed(Failure::new(FailureCode::Aborted, "the key operation was cancelled").hint(""))
 }
 
 fn timeout_failure(running: &RunningAttempt) -> Failure {
@@ -84,14 +115,15 @@ fn timeout_failure(running: &RunningAttempt) -> Failure {
         .collect();
     let message = format!("the attempt timed out; no certificate part from nodes {silent:?}");
     let hint = "these nodes may be waiting for a peer: check the logs of all participants";
-    refuse(FailureCode::TimedOut, message, hint)
+    Failure::new(FailureCode::TimedOut, message).hint(hint)
 }
 
 impl KeyLifecycle {
-    fn numbers(&self, nodes: &BTreeSet<NodeId>) -> Vec<u16> {
+    /// Returns the node numbers of a request's participants.
+    fn participants(&self, request: &Request) -> Vec<u16> {
         let roster = self.links.roster();
-        let numbers = nodes.iter().filter_map(|node| roster.index(node));
-        numbers.map(quorate_core::id::PartyIndex::get).collect()
+        let nodes = request.participants();
+        nodes.iter().filter_map(|node| roster.index(node)).map(PartyIndex::get).collect()
     }
 
     /// Waits until all participants are connected, so that a hopeless attempt uses up no attempt
@@ -102,40 +134,38 @@ impl KeyLifecycle {
         request: &Request,
         authority: &ReshareAuthority,
         stop: &CancellationToken,
-    ) -> Result<(), Option<Failure>> {
-        let numbers = self.numbers(&request.participants());
+    ) -> Result<(), Halt> {
+        let participants = self.participants(request);
         let begun = Instant::now();
         loop {
             if stop.is_cancelled() {
-                return Err(Some(cancelled()));
+                return Err(cancelled());
             }
 
-            let without = |ready: &dyn Fn(u16) -> bool| -> Vec<u16> {
-                let numbers = numbers.iter().copied();
-                numbers.filter(|number| !ready(*number)).collect()
-            };
-            if without(&|number| self.is_ready(number)).is_empty() {
+            let mut unready = participants.clone();
+            unready.retain(|number| !self.is_ready(*number));
+            if unready.is_empty() {
                 return Ok(());
             }
 
             if begun.elapsed() >= PARTICIPANT_TIMEOUT {
-                let mut absent = without(&|number| self.links.get(number).is_some());
-                if absent.is_empty() && matches!(authority, ReshareAuthority::Approved(_)) {
+                let mut disconnected = participants;
+                disconnected.retain(|number| self.links.get(*number).is_none());
+                if disconnected.is_empty() && matches!(authority, ReshareAuthority::Approved(_)) {
                     return Ok(());
                 }
-                if absent.is_empty() {
-                    absent = without(&|number| self.is_ready(number));
-                }
+
+                let absent = if disconnected.is_empty() { unready } else { disconnected };
                 let message = format!(
                     "nodes {absent:?} are not connected, or wait for their peers after a restore"
                 );
                 let hint = "start them, or sign a key operation that does not need them";
-                return Err(Some(refuse(FailureCode::Unavailable, message, hint)));
+                return Err(Failure::new(FailureCode::Unavailable, message).hint(hint).into());
             }
 
             tokio::select! {
                 () = tokio::time::sleep(TICK) => {}
-                () = self.stopping.cancelled() => return Err(None),
+                () = self.stopping.cancelled() => return Err(Halt::Shutdown),
             }
         }
     }
@@ -146,7 +176,7 @@ impl KeyLifecycle {
         status.is_some_and(|status| status.catching_up.is_empty())
     }
 
-    /// Runs one attempt. `Ok(Ok(()))` means that its certificate, or a later one, is stored.
+    /// Runs one attempt.
     pub(super) async fn attempt(
         self: &Arc<Self>,
         id: &OperationId,
@@ -154,64 +184,67 @@ impl KeyLifecycle {
         key: &Arc<Key>,
         request: &Request,
         stop: &CancellationToken,
-    ) -> AttemptResult {
+    ) -> AttemptOutcome {
         let key_id = key.id();
-        let place = (request.epoch(), request.attempt());
+        let participants = self.participants(request);
         let (sender, mut progress_queue) = mpsc::channel(PROGRESS_QUEUE);
-        let numbers = self.numbers(&request.participants());
         let listener = Listener {
-            place,
-            numbers: numbers.iter().copied().collect(),
+            target: (request.epoch(), request.attempt()),
+            participants: participants.iter().copied().collect(),
             is_batch: matches!(authority, ReshareAuthority::Approved(plan) if plan.keys.len() > 1),
             sender,
         };
-        self.listeners().insert(key_id, listener);
+        self.operations.listeners.lock().insert(key_id, listener);
 
+        let boot_id = |number| self.links.get(number).map(|link| *link.boot_id());
         let mut running = RunningAttempt {
             key_id,
-            place,
-            boots: numbers
-                .iter()
-                .map(|number| (*number, self.links.get(*number).map(|link| *link.boot_id())))
-                .collect(),
-            gone: BTreeMap::new(),
+            epoch: request.epoch(),
+            attempt: request.attempt(),
+            boots: participants.iter().map(|&number| (number, boot_id(number))).collect(),
+            disconnected_since: BTreeMap::new(),
             parts: BTreeMap::new(),
-            complete: None,
-            handed: false,
+            parts_complete_since: None,
+            has_sent_parts: false,
         };
 
-        log::info!(key = %key.row.name, epoch = place.0.0, attempt = place.1.0, "reshare attempt started");
-        for number in numbers {
-            self.start_at(number, id, authority, key, request);
+        log::info!(key = %key.row.name, epoch = running.epoch.0, attempt = running.attempt.0, "reshare attempt started");
+        for number in participants {
+            self.spawn_session(number, id, authority, key, request);
         }
-        let ended = self.await_attempt(id, &mut running, &mut progress_queue, stop).await;
+        let outcome = self.await_attempt(id, &mut running, &mut progress_queue, stop).await;
 
-        self.listeners().remove(&key_id);
+        self.operations.listeners.lock().remove(&key_id);
         progress_queue.close();
         while let Ok((number, progress)) = progress_queue.try_recv() {
             self.accept_stray_certificate(number, progress.certificate);
         }
-        if !matches!(ended, Ok(Ok(())) | Err(None)) {
+        if !matches!(outcome, AttemptOutcome::Certified | AttemptOutcome::Halted(Halt::Shutdown)) {
             self.stop_attempt(&running).await;
         }
-        ended
+        outcome
     }
 
-    fn listeners(&self) -> parking_lot::MutexGuard<'_, BTreeMap<KeyId, Listener>> {
-        self.operations.listeners.lock()
-    }
-
-    /// Returns whether a node takes part in this attempt as part of an operation on several keys.
-    pub(super) fn is_in_batch_attempt(
+    /// Returns the progress queue of the attempt at `target`, if it runs and the node takes part.
+    fn progress_sender(
         &self,
         key_id: &KeyId,
-        place: (Epoch, Attempt),
+        target: EpochAndAttempt,
         number: u16,
-    ) -> bool {
-        let listeners = self.listeners();
+    ) -> Option<mpsc::Sender<NodeProgress>> {
+        let listeners = self.operations.listeners.lock();
+        let listener = listeners.get(key_id)?;
+        listener.is_for(target, number).then(|| listener.sender.clone())
+    }
+
+    /// Returns whether a node takes part in creating a key's sharing, in an operation on several
+    /// keys.
+    pub(super) fn is_in_batch_attempt(&self, key: &Key, number: u16) -> bool {
+        let target = key.sharing().epoch_and_attempt();
+        let listeners = self.operations.listeners.lock();
         listeners
-            .get(key_id)
-            .is_some_and(|listener| listener.is_batch && listener.is_for(place, number))
+            .get(&key.id())
+            .is_some_and(|listener| listener.is_batch && listener.is_for(target, number))
     }
 
     /// Handles a node's reshare progress. A certificate is processed even if no attempt is waiting
@@ -228,14 +261,9 @@ impl KeyLifecycle {
             self.record_ack(&key_id, link.index(), progress.sharing.as_ref());
         }
 
-        let place = (Epoch(progress.epoch), Attempt(progress.attempt));
-        let sender = self
-            .listeners()
-            .get(&key_id)
-            .filter(|listener| listener.is_for(place, link.index()))
-            .map(|listener| listener.sender.clone());
+        let target = (Epoch(progress.epoch), Attempt(progress.attempt));
         let node_progress = (link.index(), progress);
-        let sent = match sender {
+        let sent = match self.progress_sender(&key_id, target, link.index()) {
             Some(sender) => sender.try_send(node_progress),
             None => Err(TrySendError::Closed(node_progress)),
         };
@@ -269,7 +297,8 @@ impl KeyLifecycle {
         });
     }
 
-    fn start_at(
+    /// Starts one node's session in the background. A failure is reported as the node's abort.
+    fn spawn_session(
         self: &Arc<Self>,
         number: u16,
         id: &OperationId,
@@ -277,87 +306,85 @@ impl KeyLifecycle {
         key: &Arc<Key>,
         request: &Request,
     ) {
-        let deadline_ms = self.config.links.round_timeout_ms();
         let statements = match authority {
             ReshareAuthority::Approved(_) => {
                 self.operations.inspect(id, |status| status.statements.clone())
             }
-            ReshareAuthority::Scheduled { .. } => None,
+            ReshareAuthority::Scheduled(_) => None,
         };
 
-        let (lifecycle, key) = (Arc::clone(self), Arc::clone(key));
         let start = v1::StartReshare {
             request: request.encode().into(),
             statements: statements.unwrap_or_default(),
             name: key.row.name.clone(),
             key_request: Bytes::copy_from_slice(&key.row.request_id),
             chain: None,
-            deadline_ms,
+            deadline_ms: self.config.links.round_timeout_ms(),
         };
 
-        let place = (request.epoch(), request.attempt());
+        let lifecycle = Arc::clone(self);
+        let key = Arc::clone(key);
+        let epoch = request.epoch();
+        let attempt = request.attempt();
         let request_id = Bytes::copy_from_slice(id.as_bytes());
         self.tasks.spawn(async move {
-            let progress = match lifecycle.start_one(number, &key, start).await {
+            let progress = match lifecycle.start_session(number, &key, start).await {
                 Ok(progress) => progress,
                 Err(failure) => v1::ReshareProgress {
                     request_id,
                     key_id: Bytes::copy_from_slice(key.id().as_bytes()),
-                    epoch: place.0.0,
-                    attempt: place.1.0,
+                    epoch: epoch.0,
+                    attempt: attempt.0,
                     stage: CeremonyStage::Aborted.to_string(),
                     failure: Some(failure),
                     ..Default::default()
                 },
             };
 
-            let sender = lifecycle
-                .listeners()
-                .get(&key.id())
-                .filter(|listener| listener.is_for(place, number))
-                .map(|listener| listener.sender.clone());
-            if let Some(sender) = sender {
+            if let Some(sender) = lifecycle.progress_sender(&key.id(), (epoch, attempt), number) {
                 // The receiver is gone if the attempt has ended.
-                let _over = sender.send((number, progress)).await;
+                let _undelivered = sender.send((number, progress)).await;
             }
         });
     }
 
     /// Starts one node's session. A node that is new to the key gets its history; one that is
     /// behind first gets the missing certificates.
-    async fn start_one(
+    async fn start_session(
         self: &Arc<Self>,
         number: u16,
         key: &Arc<Key>,
         mut start: v1::StartReshare,
     ) -> Result<v1::ReshareProgress, Failure> {
-        let gone = |error: &CallError| {
-            let message = format!("node {number}: {error}");
-            refuse(FailureCode::Unavailable, message, "see its log")
+        let unavailable = |error: &CallError| {
+            Failure::new(FailureCode::Unavailable, format!("node {number}: {error}"))
+                .hint("see its log")
         };
-        let link = self.links.get(number).ok_or_else(|| gone(&CallError::Gone))?;
+        let link = self.links.get(number).ok_or_else(|| unavailable(&CallError::Gone))?;
 
-        let id = key.id();
-        if !knows(&link, &id) {
-            start.chain = Some(self.history_of(key));
+        if !knows(&link, &key.id()) {
+            start.chain = Some(history_of(key));
         }
         self.update_node(&link, key).await;
 
-        for last in [false, true] {
-            let body = coordinator_frame::Body::StartReshare(start.clone());
-            match link.call(body, START_TIMEOUT).await {
-                Ok(node_frame::Body::ReshareProgress(progress)) => return Ok(progress),
-                Ok(_) => return Err(gone(&CallError::WrongKind)),
-                Err(CallError::Refused(failure, _)) if !last => match failure.code() {
-                    FailureCode::NeedCertificate => self.repair_node(&link, key).await,
-                    FailureCode::Unknown => start.chain = Some(self.history_of(key)),
-                    _ => return Err(named(number, *failure)),
-                },
-                Err(CallError::Refused(failure, _)) => return Err(named(number, *failure)),
-                Err(error) => return Err(gone(&error)),
+        let call = |start| link.call(coordinator_frame::Body::StartReshare(start), START_TIMEOUT);
+        let mut answer = call(start.clone()).await;
+        // The node's status may be out of date, so supply what it lacks and try once more.
+        if let Err(CallError::Refused(failure, _)) = answer {
+            match failure.code() {
+                FailureCode::NeedCertificate => self.repair_node(&link, key).await,
+                FailureCode::Unknown => start.chain = Some(history_of(key)),
+                _ => return Err(from_node(number, *failure)),
             }
+            answer = call(start).await;
         }
-        Err(gone(&CallError::TimedOut))
+
+        match answer {
+            Ok(node_frame::Body::ReshareProgress(progress)) => Ok(progress),
+            Ok(_) => Err(unavailable(&CallError::WrongKind)),
+            Err(CallError::Refused(failure, _)) => Err(from_node(number, *failure)),
+            Err(error) => Err(unavailable(&error)),
+        }
     }
 
     async fn await_attempt(
@@ -366,37 +393,34 @@ impl KeyLifecycle {
         running: &mut RunningAttempt,
         progress_queue: &mut mpsc::Receiver<NodeProgress>,
         stop: &CancellationToken,
-    ) -> AttemptResult {
+    ) -> AttemptOutcome {
         let end = tokio::time::sleep(self.config.links.dkg_timeout);
         tokio::pin!(end);
         let mut ticks = tokio::time::interval(TICK);
+        let target = (running.epoch, running.attempt);
         loop {
-            let over = self
-                .keys
-                .get(&running.key_id)
-                .is_some_and(|key| key.sharing().epoch_and_attempt() >= running.place);
-            if over {
-                return Ok(Ok(()));
+            let key = self.keys.get(&running.key_id);
+            if key.is_some_and(|key| key.sharing().epoch_and_attempt() >= target) {
+                return AttemptOutcome::Certified;
             }
 
-            tokio::select! {
-                () = self.stopping.cancelled() => return Err(None),
-                () = stop.cancelled() => return Err(Some(cancelled())),
-                () = &mut end => return Ok(Err(timeout_failure(running))),
+            let step = tokio::select! {
+                () = self.stopping.cancelled() => return AttemptOutcome::Halted(Halt::Shutdown),
+                () = stop.cancelled() => return AttemptOutcome::Halted(cancelled()),
+                () = &mut end => Err(timeout_failure(running)),
                 Some((number, progress)) = progress_queue.recv() => {
-                    if let Err(failure) = self.record_reshare_progress(id, running, number, progress).await {
-                        return Ok(Err(failure));
-                    }
+                    self.record_reshare_progress(id, running, number, progress).await
                 }
-                _ = ticks.tick() => {
-                    if let Err(failure) = self.check_participants(running) {
-                        return Ok(Err(failure));
-                    }
-                }
+                _ = ticks.tick() => self.check_participants(running),
+            };
+            if let Err(failure) = step {
+                return AttemptOutcome::Failed(failure);
             }
         }
     }
 
+    /// Records a node's progress. An abort before the node has sent its certificate part fails the
+    /// attempt.
     async fn record_reshare_progress(
         self: &Arc<Self>,
         id: &OperationId,
@@ -407,6 +431,7 @@ impl KeyLifecycle {
         if !running.boots.contains_key(&number) {
             return Ok(());
         }
+
         self.update_key_status(id, &running.key_id, |key| {
             match progress.state() {
                 Some(CeremonyStage::Round1) => key.set_state(OperationStage::Round1),
@@ -415,15 +440,15 @@ impl KeyLifecycle {
                 _ => {}
             }
 
-            let nodes = key.nodes.iter_mut();
-            if let Some(node) = nodes.into_iter().find(|node| node.node == u32::from(number)) {
+            if let Some(node) = key.nodes.iter_mut().find(|node| node.node == u32::from(number)) {
                 node.stage.clone_from(&progress.stage);
             }
         });
+
         if !progress.part.is_empty() {
             running.parts.insert(number, progress.part.clone());
             if running.parts.len() == running.boots.len() {
-                running.complete.get_or_insert_with(Instant::now);
+                running.parts_complete_since.get_or_insert_with(Instant::now);
             }
         }
         if !progress.evidence.is_empty() {
@@ -434,10 +459,11 @@ impl KeyLifecycle {
         {
             log::warn!(node = number, reason = failure.message, "failed to process a certificate");
         }
-        if !progress.is(CeremonyStage::Aborted) || running.parts.contains_key(&number) {
-            return Ok(());
+
+        if progress.is(CeremonyStage::Aborted) && !running.parts.contains_key(&number) {
+            return Err(from_node(number, progress.failure.unwrap_or_default()));
         }
-        Err(named(number, progress.failure.unwrap_or_default()))
+        Ok(())
     }
 
     /// Fails an attempt if a node has lost its session, and sends the certificate parts if the
@@ -447,21 +473,26 @@ impl KeyLifecycle {
             if running.parts.contains_key(number) {
                 continue;
             }
+
             let link = self.links.get(*number);
-            let same = link.as_ref().map(|link| *link.boot_id()) == *boot && boot.is_some();
-            if same {
-                running.gone.remove(number);
+            if link.as_ref().is_some_and(|link| Some(*link.boot_id()) == *boot) {
+                running.disconnected_since.remove(number);
                 continue;
             }
-            let since = *running.gone.entry(*number).or_insert_with(Instant::now);
-            if link.is_some() || since.elapsed() >= RECONNECT_GRACE {
+
+            let has_restarted = link.is_some();
+            let since = *running.disconnected_since.entry(*number).or_insert_with(Instant::now);
+            if has_restarted || since.elapsed() >= RECONNECT_GRACE {
                 let message = format!("node {number} left during the ceremony");
-                return Err(refuse(FailureCode::Unavailable, message, "see its log"));
+                return Err(Failure::new(FailureCode::Unavailable, message).hint("see its log"));
             }
         }
-        let waited = running.complete.map(|since| since.elapsed());
-        if !running.handed && waited.is_some_and(|waited| waited >= PART_EXCHANGE_GRACE) {
-            running.handed = true;
+
+        let is_overdue = running
+            .parts_complete_since
+            .is_some_and(|since| since.elapsed() >= PART_EXCHANGE_GRACE);
+        if is_overdue && !running.has_sent_parts {
+            running.has_sent_parts = true;
             self.send_certificate_parts(running);
         }
         Ok(())
@@ -471,13 +502,14 @@ impl KeyLifecycle {
         let activate = v1::Activate {
             key_id: Bytes::copy_from_slice(running.key_id.as_bytes()),
             certificate: Bytes::new(),
-            epoch: running.place.0.0,
-            attempt: running.place.1.0,
+            epoch: running.epoch.0,
+            attempt: running.attempt.0,
             parts: running.parts.values().cloned().collect(),
         };
         let links = running.boots.keys().filter_map(|number| self.links.get(*number));
         for link in links {
-            let (lifecycle, activate) = (Arc::clone(self), activate.clone());
+            let lifecycle = Arc::clone(self);
+            let activate = activate.clone();
             self.tasks.spawn(async move {
                 let body = coordinator_frame::Body::Activate(activate);
                 match link.call(body, START_TIMEOUT).await {
@@ -496,13 +528,12 @@ impl KeyLifecycle {
     /// Tells all participants to stop an attempt and waits briefly for their answers, because a
     /// node cannot start a session while another is running.
     async fn stop_attempt(&self, running: &RunningAttempt) {
-        let numbers = running.boots.keys();
-        let links = numbers.filter_map(|number| self.links.get(*number));
+        let links = running.boots.keys().filter_map(|number| self.links.get(*number));
         let calls = links.map(|link| {
             let stop = v1::StopReshare {
                 key_id: Bytes::copy_from_slice(running.key_id.as_bytes()),
-                epoch: running.place.0.0,
-                attempt: running.place.1.0,
+                epoch: running.epoch.0,
+                attempt: running.attempt.0,
             };
             async move {
                 let body = coordinator_frame::Body::StopReshare(stop);

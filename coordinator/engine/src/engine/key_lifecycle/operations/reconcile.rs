@@ -12,7 +12,7 @@ use quorate_proto::{
     v1::{self, coordinator_frame, node_frame},
 };
 
-use super::sharings::reported_sharing;
+use super::delivery::reported_sharing;
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link, tasks::join_all};
 
 /// Interval between reconciliation passes.
@@ -25,7 +25,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(10);
 impl KeyLifecycle {
     /// Reconciles keys and nodes until shutdown.
     pub(in crate::engine::key_lifecycle) async fn reconcile(self: Arc<Self>) {
-        let mut looked = tokio::time::Instant::now();
+        let mut last_recovery = tokio::time::Instant::now();
         loop {
             tokio::select! {
                 () = tokio::time::sleep(PAUSE) => {}
@@ -42,12 +42,12 @@ impl KeyLifecycle {
                 self.reconcile_node(&link).await;
             }
 
-            if looked.elapsed() > RECOVERY_INTERVAL {
+            if last_recovery.elapsed() > RECOVERY_INTERVAL {
                 for link in self.links.all() {
                     self.send_certificates(&link).await;
                 }
                 self.recover_keys().await;
-                looked = tokio::time::Instant::now();
+                last_recovery = tokio::time::Instant::now();
             }
 
             if self.store.leads() {
@@ -64,7 +64,7 @@ impl KeyLifecycle {
             self.attest(link, &status.catching_up).await;
         }
 
-        let ended = self.operations.retired_keys();
+        let retired = self.operations.retired_keys();
         let begun = tokio::time::Instant::now();
         for state in &status.keys {
             // An unresponsive node must not delay the others, however many keys it reports. The
@@ -81,13 +81,13 @@ impl KeyLifecycle {
             };
 
             if state.is(ShareState::Conflict) {
-                self.alert_key_stopped(&key_id, &key, link.index()).await;
+                self.alert_key_stopped(&key, link.index()).await;
             }
 
-            let Some(place) = reported_sharing(link, &key_id) else {
+            let Some(reported) = reported_sharing(link, &key_id) else {
                 continue;
             };
-            if place > key.sharing().epoch_and_attempt() {
+            if reported > key.sharing().epoch_and_attempt() {
                 if let Err(failure) = self.catch_up_from(link, &key_id).await {
                     log::warn!(node = link.index(), key = %key.row.name, reason = failure.message, "failed to fetch the key history from a node that is ahead");
                 }
@@ -95,7 +95,7 @@ impl KeyLifecycle {
                 self.update_node(link, &key).await;
             }
 
-            if ended.contains_key(&key_id)
+            if retired.contains_key(&key_id)
                 && matches!(state.state(), Some(ShareState::Active | ShareState::Lost))
             {
                 self.retire_at(link, &key_id).await;
@@ -105,7 +105,7 @@ impl KeyLifecycle {
 
     /// Recovers keys that enough nodes have but the store lacks.
     pub(in crate::engine) async fn recover_keys(self: &Arc<Self>) {
-        let mut claims: BTreeMap<KeyId, Vec<Arc<Link>>> = BTreeMap::new();
+        let mut reporters: BTreeMap<KeyId, Vec<Arc<Link>>> = BTreeMap::new();
         for link in self.links.all() {
             let status = link.status();
             let states = status.iter().flat_map(|status| &status.keys);
@@ -116,12 +116,12 @@ impl KeyLifecycle {
                 let generation = protocol::request_id("request_id", &state.request_id);
                 let known = generation.is_ok_and(|id| self.ceremonies.needs_no_recovery(&id));
                 if self.keys.get(&key_id).is_none() && !known {
-                    claims.entry(key_id).or_default().push(Arc::clone(&link));
+                    reporters.entry(key_id).or_default().push(Arc::clone(&link));
                 }
             }
         }
 
-        for (key_id, links) in claims {
+        for (key_id, links) in reporters {
             if links.len() < usize::from(self.cluster.threshold) {
                 continue;
             }
@@ -138,8 +138,7 @@ impl KeyLifecycle {
     /// Collects the other nodes' attestations about a node restored from a backup, and sends them
     /// to it.
     async fn attest(&self, link: &Arc<Link>, challenge: &Bytes) {
-        let others = self.links.all().into_iter();
-        let others = others.filter(|other| other.index() != link.index());
+        let others = self.links.all().into_iter().filter(|other| other.index() != link.index());
         let asked = others.map(|other| {
             let query = v1::AttestQuery {
                 about: Bytes::copy_from_slice(link.node().as_bytes()),

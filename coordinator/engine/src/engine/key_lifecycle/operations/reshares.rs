@@ -1,18 +1,17 @@
 //! Runs a refresh or reshare, key by key. The first key runs alone if it creates the pair setups;
 //! the others run concurrently, each with as many attempts as the operation allows.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc, time::Duration};
 
-use futures_util::{FutureExt as _, future::BoxFuture};
 use quorate_coordinator_store::{failure::from_store, log};
 use quorate_core::{
-    id::{KeyId, NodeId},
+    id::{Attempt, KeyId, NodeId, PartyIndex},
     reshare::Request,
 };
-use quorate_policy::statement::pair_setups::PairSetups;
+use quorate_io::backoff::Backoff;
 use quorate_policy::{
     governance::SCHEDULED_ATTEMPTS,
-    statement::{Plan, reshare::ReshareKey},
+    statement::{Plan, pair_setups::PairSetups},
 };
 use quorate_proto::{
     convert::reshare,
@@ -21,15 +20,33 @@ use quorate_proto::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{OperationId, has_ended, key_id_of, refuse};
+use super::{OperationId, attempt::AttemptOutcome, has_ended, key_id_of};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key, tasks::join_all};
 
-/// Delay before the second attempt. It doubles for each further one.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Maximum delay between attempts.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// The pauses between attempts.
+const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// Time to wait for members to acknowledge a certificate. After that the key counts as done anyway.
 const ACK_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The reason why work on a key ends before its shares are replaced.
+pub(super) enum Halt {
+    Failed(Failure),
+    /// The coordinator is shutting down, and resumes the key after its restart.
+    Shutdown,
+}
+
+impl From<Failure> for Halt {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+/// What the reshare of one key does with its committee's pair setups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pairs {
+    Create,
+    Reuse,
+}
 
 /// The authority under which a reshare runs.
 #[derive(Clone, Debug)]
@@ -37,10 +54,7 @@ pub(super) enum ReshareAuthority {
     /// An operation signed by approvers.
     Approved(Arc<Plan>),
     /// The policy's refresh interval.
-    Scheduled {
-        /// Whether to create new pair setups.
-        fresh_pairs: bool,
-    },
+    Scheduled(Pairs),
 }
 
 impl ReshareAuthority {
@@ -57,24 +71,31 @@ impl ReshareAuthority {
             Self::Approved(plan) => {
                 reshare::ordered(plan, &key.row.name, &key.package, attempt, roster)?
             }
-            Self::Scheduled { fresh_pairs } => {
+            Self::Scheduled(pairs) => {
                 let dealers: Vec<NodeId> = key.package.nodes().values().copied().collect();
-                let attempt = quorate_core::id::Attempt(attempt);
-                reshare::refresh(&key.package, &dealers, attempt, *fresh_pairs, *id, roster)?
+                let fresh_pairs = *pairs == Pairs::Create;
+                reshare::refresh(
+                    &key.package,
+                    &dealers,
+                    Attempt(attempt),
+                    fresh_pairs,
+                    *id,
+                    roster,
+                )?
             }
         };
         Ok(request.with_possession_proofs())
     }
 
-    /// Returns the first and last attempt number allowed.
-    fn attempts(&self, key: &KeyId) -> Option<(u32, u32)> {
+    /// Returns the attempt numbers allowed for a key.
+    fn attempts(&self, key_id: &KeyId) -> Option<RangeInclusive<u32>> {
         match self {
             Self::Approved(plan) => {
-                let one: Option<&ReshareKey> =
-                    plan.keys.iter().find(|one| key_id_of(&one.key) == *key);
-                one.map(|one| (one.first, one.last))
+                let planned =
+                    plan.keys.iter().find(|planned| key_id_of(&planned.key) == *key_id)?;
+                Some(planned.first..=planned.last)
             }
-            Self::Scheduled { .. } => Some((1, SCHEDULED_ATTEMPTS)),
+            Self::Scheduled(_) => Some(1..=SCHEDULED_ATTEMPTS),
         }
     }
 }
@@ -88,13 +109,13 @@ impl KeyLifecycle {
         stop: CancellationToken,
     ) {
         let authority = ReshareAuthority::Approved(Arc::clone(&plan));
-        let mut key_ids: Vec<KeyId> = plan.keys.iter().map(|one| key_id_of(&one.key)).collect();
+        let mut key_ids: Vec<KeyId> =
+            plan.keys.iter().map(|planned| key_id_of(&planned.key)).collect();
 
         if plan.pair_setups != PairSetups::Kept && !key_ids.is_empty() {
             // The other keys reuse the pair setups that the first one creates.
             let first = key_ids.remove(0);
-            let done = self.run_key(&id, &first, &authority, true, &stop).await;
-            if !done {
+            if !self.run_key(&id, &first, &authority, Pairs::Create, &stop).await {
                 for key_id in &key_ids {
                     self.skip_key(&id, key_id).await;
                 }
@@ -102,10 +123,8 @@ impl KeyLifecycle {
             }
         }
 
-        let runs: Vec<BoxFuture<'_, bool>> = key_ids
-            .iter()
-            .map(|key_id| self.run_key(&id, key_id, &authority, false, &stop).boxed())
-            .collect();
+        let runs =
+            key_ids.iter().map(|key_id| self.run_key(&id, key_id, &authority, Pairs::Reuse, &stop));
         join_all(runs).await;
         self.finish_operation(&id).await;
     }
@@ -118,6 +137,7 @@ impl KeyLifecycle {
         if !status.keys.iter().all(has_ended) {
             return;
         }
+
         let failed = status.keys.iter().find(|key| key.is(OperationStage::Failed));
         match failed {
             None => self.end_operation(id, OperationState::Done, None).await,
@@ -128,7 +148,7 @@ impl KeyLifecycle {
     /// Fails a key whose pair setups another key has failed to renew.
     pub(super) async fn skip_key(&self, id: &OperationId, key_id: &KeyId) {
         let why = "the first key, which was to create the pair setups, failed";
-        let failure = refuse(FailureCode::Aborted, why, "see the failure of that key");
+        let failure = Failure::new(FailureCode::Aborted, why).hint("see the failure of that key");
         self.fail_key(id, key_id, failure).await;
     }
 
@@ -139,6 +159,11 @@ impl KeyLifecycle {
             key.failure = Some(failure);
             key.ended_ms = clock::now_ms();
         });
+        self.store_progress(id).await;
+    }
+
+    /// Stores a status on which nothing further depends, so a failure is only logged.
+    async fn store_progress(&self, id: &OperationId) {
         if let Err(error) = self.store_operation(id).await {
             log::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
         }
@@ -150,7 +175,7 @@ impl KeyLifecycle {
         id: &OperationId,
         key_id: &KeyId,
         authority: &ReshareAuthority,
-        makes_pairs: bool,
+        pairs: Pairs,
         stop: &CancellationToken,
     ) -> bool {
         let Some(known) = self.operations.key(id, key_id) else {
@@ -160,47 +185,49 @@ impl KeyLifecycle {
             return known.is(OperationStage::Done);
         }
 
-        let _pairs = if makes_pairs { Some(self.operations.pairs.lock().await) } else { None };
+        let _pair_creation = match pairs {
+            Pairs::Create => Some(self.operations.pair_creation.lock().await),
+            Pairs::Reuse => None,
+        };
         let Ok(slot) = self.operations.slots.acquire().await else {
             return false;
         };
-        let tried = self.try_key(id, key_id, authority, &known, stop).await;
+        let result = self.run_attempts(id, key_id, authority, &known, stop).await;
         // Let the next key start at once, so that one write stores both its start and this key's
         // end.
         drop(slot);
 
-        match tried {
+        match result {
             Ok(()) => {
                 self.update_key_status(id, key_id, |key| {
                     key.set_state(OperationStage::Done);
                     key.ended_ms = clock::now_ms();
                 });
-                if let Err(error) = self.store_operation(id).await {
-                    log::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
-                }
+                self.store_progress(id).await;
                 true
             }
-            Err(Some(failure)) => {
+            Err(Halt::Failed(failure)) => {
                 self.fail_key(id, key_id, failure).await;
                 false
             }
-            // The coordinator is shutting down and resumes from here after the restart.
-            Err(None) => false,
+            Err(Halt::Shutdown) => false,
         }
     }
 
-    async fn try_key(
+    /// Runs attempts until the key has reached its new epoch, or none is left.
+    async fn run_attempts(
         self: &Arc<Self>,
         id: &OperationId,
         key_id: &KeyId,
         authority: &ReshareAuthority,
         known: &v1::OrderKey,
         stop: &CancellationToken,
-    ) -> Result<(), Option<Failure>> {
-        let unknown =
-            || refuse(FailureCode::Unknown, "key not found in the cluster", "list the keys");
+    ) -> Result<(), Halt> {
+        let unknown = || {
+            Failure::new(FailureCode::Unknown, "key not found in the cluster").hint("list the keys")
+        };
         let epoch = known.epoch;
-        let (first, last) = authority.attempts(key_id).ok_or_else(unknown)?;
+        let (first, last) = authority.attempts(key_id).ok_or_else(unknown)?.into_inner();
 
         // An attempt interrupted by a restart may still be running on the nodes, so it is rejoined
         // under the same number.
@@ -208,63 +235,60 @@ impl KeyLifecycle {
         let interrupted = !is_queued && known.attempt > 0;
         let mut attempt =
             if interrupted { known.attempt } else { self.next_attempt(key_id, epoch).max(first) };
-        let mut pause = PAUSE;
+        let mut pause = PAUSES.first();
 
         loop {
             let key = self.keys.get(key_id).ok_or_else(unknown)?;
             if key.package.epoch().0 >= epoch {
-                return self.await_acknowledgements(id, &key, epoch).await.map_err(Some);
+                self.await_acknowledgements(id, &key, epoch).await;
+                return Ok(());
             }
             if attempt > last {
                 let message = format!("all allowed attempts, {first} to {last}, are used up");
-                let failure = refuse(
-                    FailureCode::Aborted,
-                    message,
-                    "check the failure of the last attempt, then sign a new key operation",
-                );
-                let last = self.operations.key(id, key_id).and_then(|key| key.failure);
-                let reasons = last.map(|last| last.message);
-                return Err(Some(failure.reasons(reasons)));
+                let failure = Failure::new(FailureCode::Aborted, message)
+                    .hint("check the failure of the last attempt, then sign a new key operation");
+                let last_failure = self.operations.key(id, key_id).and_then(|key| key.failure);
+                return Err(failure.reasons(last_failure.map(|failure| failure.message)).into());
             }
 
             let request = authority.request(self, id, &key, attempt)?;
             self.await_participants(&request, authority, stop).await?;
 
             // From here on the attempt number is used up, whatever happens.
-            self.update_key_status(id, key_id, |one| {
-                one.attempt = attempt;
-                one.set_state(OperationStage::Started);
-                one.started_ms = clock::now_ms();
-                one.nodes = self.nodes_of(&request);
+            self.update_key_status(id, key_id, |status| {
+                status.attempt = attempt;
+                status.set_state(OperationStage::Started);
+                status.started_ms = clock::now_ms();
+                status.nodes = self.nodes_of(&request);
             });
             self.store_operation(id).await.map_err(from_store)?;
 
-            match self.attempt(id, authority, &key, &request, stop).await? {
-                Ok(()) => {}
-                // Another attempt would keep the same setups; the next refresh renews them.
-                Err(failure)
-                    if failure.code() == FailureCode::Stale
-                        && matches!(authority, ReshareAuthority::Scheduled { .. }) =>
-                {
-                    return Err(Some(failure));
-                }
-                Err(failure) => {
-                    log::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "reshare attempt failed");
-                    self.update_key_status(id, key_id, |one| {
-                        one.set_state(OperationStage::Queued);
-                        one.failure = Some(failure);
-                    });
-                    self.store_operation(id).await.map_err(from_store)?;
-
-                    attempt = self.next_attempt(key_id, epoch).max(attempt.saturating_add(1));
-                    tokio::select! {
-                        () = tokio::time::sleep(pause) => {}
-                        () = stop.cancelled() => {}
-                        () = self.stopping.cancelled() => return Err(None),
-                    }
-                    pause = pause.saturating_mul(2).min(LONGEST_PAUSE);
-                }
+            let failure = match self.attempt(id, authority, &key, &request, stop).await {
+                AttemptOutcome::Certified => continue,
+                AttemptOutcome::Failed(failure) => failure,
+                AttemptOutcome::Halted(halt) => return Err(halt),
+            };
+            // Another attempt would keep the same setups; the next refresh renews them.
+            if failure.code() == FailureCode::Stale
+                && matches!(authority, ReshareAuthority::Scheduled(_))
+            {
+                return Err(failure.into());
             }
+
+            log::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "reshare attempt failed");
+            self.update_key_status(id, key_id, |status| {
+                status.set_state(OperationStage::Queued);
+                status.failure = Some(failure);
+            });
+            self.store_operation(id).await.map_err(from_store)?;
+
+            attempt = self.next_attempt(key_id, epoch).max(attempt.saturating_add(1));
+            tokio::select! {
+                () = tokio::time::sleep(pause) => {}
+                () = stop.cancelled() => {}
+                () = self.stopping.cancelled() => return Err(Halt::Shutdown),
+            }
+            pause = PAUSES.after(pause);
         }
     }
 
@@ -276,69 +300,63 @@ impl KeyLifecycle {
         let Some(key) = self.keys.get(key_id) else {
             return own;
         };
-        let signed = |key: &v1::KeyState| {
-            let prepared = key.prepared.iter();
-            let places = prepared.filter_map(|prepared| prepared.sharing.as_ref());
-            let mine = places.filter(|place| place.epoch == epoch);
-            mine.map(|place| place.attempt).max()
+
+        let highest_prepared = |state: &v1::KeyState| {
+            let sharings = state.prepared.iter().filter_map(|prepared| prepared.sharing.as_ref());
+            sharings.filter(|sharing| sharing.epoch == epoch).map(|sharing| sharing.attempt).max()
         };
-        let nodes = key.package.nodes().values();
-        let links = nodes.filter_map(|node| self.links.by_node(node));
-        let mut claims: Vec<u32> = links.filter_map(|link| link.of_key(key_id, signed)).collect();
-        claims.sort_unstable_by(|left, right| right.cmp(left));
-        let needed = usize::from(key.package.params().threshold());
-        let trusted = claims.get(needed.saturating_sub(1)).copied();
+        let members = self.links.connected_members(&key.package);
+        let mut reported: Vec<u32> =
+            members.iter().filter_map(|link| link.of_key(key_id, highest_prepared)).collect();
+        reported.sort_unstable_by(|left, right| right.cmp(left));
+
+        let trusted = reported.get(key.threshold().saturating_sub(1));
         own.max(trusted.map_or(0, |attempt| attempt.saturating_add(1)))
     }
 
     /// Waits until the members acknowledge the certificate and new members have caught up on past
     /// spending. After the timeout, reconciliation keeps retrying the rest.
-    async fn await_acknowledgements(
-        &self,
-        id: &OperationId,
-        key: &Key,
-        epoch: u32,
-    ) -> Result<(), Failure> {
+    async fn await_acknowledgements(&self, id: &OperationId, key: &Key, epoch: u32) {
         let sharing = key.sharing();
         if sharing.epoch.0 > epoch {
             // Superseded by a later operation: this one has already run, or no longer can.
-            return Ok(());
+            return;
         }
 
         let key_id = key.id();
-        self.update_key_status(id, &key_id, |one| {
-            one.set_state(OperationStage::Certified);
-            one.attempt = sharing.attempt.0;
-            one.sharing = Some(reshare::sharing_to_wire(reshare::sharing_of(&key.package)));
+        self.update_key_status(id, &key_id, |status| {
+            status.set_state(OperationStage::Certified);
+            status.attempt = sharing.attempt.0;
+            status.sharing = Some(reshare::sharing_to_wire(reshare::sharing_of(&key.package)));
         });
 
         let begun = std::time::Instant::now();
         loop {
-            let more = self.operations.acked(&key_id).notified();
-            let acked = self.acked(&key_id, sharing.epoch_and_attempt());
-            self.update_key_status(id, &key_id, |one| {
-                for node in &mut one.nodes {
+            let next_ack = self.operations.deliveries.next_ack(&key_id);
+            let acked = self.acknowledging_nodes(key);
+            self.update_key_status(id, &key_id, |status| {
+                for node in &mut status.nodes {
                     node.acked = acked.contains(&node.node);
                     node.connected = self.is_connected(node.node);
                 }
             });
 
             let members = key.package.nodes().values();
-            let numbers = members.filter_map(|node| self.links.roster().index(node));
-            let missing: Vec<u16> = numbers
-                .map(quorate_core::id::PartyIndex::get)
+            let missing: Vec<u16> = members
+                .filter_map(|node| self.links.roster().index(node))
+                .map(PartyIndex::get)
                 .filter(|number| !acked.contains(&u32::from(*number)) || !self.is_ready(*number))
                 .collect();
             if missing.is_empty() {
-                return Ok(());
+                return;
             }
             if begun.elapsed() >= ACK_TIMEOUT {
                 log::warn!(key = %key.row.name, nodes = ?missing, "these members have not acknowledged the new sharing; will retry when they connect");
-                return Ok(());
+                return;
             }
 
             // Poll as well, because a node's status can also acknowledge and does not notify.
-            let _look_again = tokio::time::timeout(Duration::from_millis(50), more).await;
+            let _timed_out = tokio::time::timeout(Duration::from_millis(50), next_ack).await;
         }
     }
 
@@ -350,10 +368,9 @@ impl KeyLifecycle {
     /// their share.
     fn nodes_of(&self, request: &Request) -> Vec<v1::OrderNode> {
         let roster = self.links.roster();
-        let mut nodes: Vec<NodeId> = request.participants().into_iter().collect();
+        let mut nodes: BTreeSet<NodeId> = request.participants();
         nodes.extend(request.active().nodes().values());
-        nodes.sort_unstable();
-        nodes.dedup();
+
         let mut shown: Vec<v1::OrderNode> = nodes
             .iter()
             .filter_map(|node| {

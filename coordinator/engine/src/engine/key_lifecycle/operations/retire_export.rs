@@ -8,11 +8,11 @@ use quorate_core::id::{KeyId, PartyIndex};
 use quorate_policy::statement::{KeyExport, Retirement};
 use quorate_proto::{
     states::{OperationStage, OperationState, Stateful as _},
-    v1::{self, FailureCode, coordinator_frame, node_frame},
+    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{OperationId, key_id_of, refuse};
+use super::{OperationId, key_id_of};
 use crate::{
     clock,
     engine::key_lifecycle::KeyLifecycle,
@@ -45,7 +45,9 @@ impl KeyLifecycle {
         let mut key_ids: BTreeSet<KeyId> = self.operations.retired_keys().into_keys().collect();
         key_ids.extend(self.operations.exported_keys());
         for key_id in key_ids {
-            if let Some(key) = self.keys.get(&key_id).filter(|key| !key.ended) {
+            if let Some(key) = self.keys.get(&key_id)
+                && !key.ended
+            {
                 let ended = Key { ended: true, ..Key::clone(&key) };
                 self.keys.insert(Arc::new(ended));
             }
@@ -54,15 +56,18 @@ impl KeyLifecycle {
 
     /// Sends a retirement to the key's members. The operation fails if a threshold of them lack it;
     /// the key stays retired, and they get it when they return.
-    pub(super) async fn run_retirement(self: Arc<Self>, id: OperationId, matter: Retirement) {
+    pub(super) async fn run_retirement(self: Arc<Self>, id: OperationId, retirement: Retirement) {
         self.mark_ended_keys();
-        let key_id = key_id_of(&matter.key);
+
+        let key_id = key_id_of(&retirement.key);
         let statements = self.operations.inspect(&id, |status| status.statements.clone());
-        let sent = self.holders(&key_id).into_iter().map(|link| {
+        let members = self.keys.get(&key_id).map(|key| self.links.connected_members(&key.package));
+        let sent = members.unwrap_or_default().into_iter().map(|link| {
             let statements = statements.clone().unwrap_or_default();
             async move { send_retirement(&link, statements).await.then(|| link.index()) }
         });
         let acked = join_all(sent).await.into_iter().flatten().collect();
+
         let (nodes, failure) = self.retirement_progress(&key_id, &acked);
         let (stage, state) = if failure.is_none() {
             (OperationStage::Done, OperationState::Done)
@@ -83,11 +88,11 @@ impl KeyLifecycle {
         &self,
         key_id: &KeyId,
         acked: &BTreeSet<u16>,
-    ) -> (Vec<v1::OrderNode>, Option<v1::Failure>) {
+    ) -> (Vec<v1::OrderNode>, Option<Failure>) {
         let key = self.keys.get(key_id);
-        let is_member = |index: &PartyIndex| {
-            let node = self.links.roster().node_id(*index);
-            key.as_ref().zip(node).is_none_or(|(key, node)| key.package.index_of(&node).is_some())
+        let is_member = |index: &PartyIndex| match (&key, self.links.roster().node_id(*index)) {
+            (Some(key), Some(node)) => key.package.index_of(&node).is_some(),
+            _ => true,
         };
         let nodes = self.links.members().filter(is_member).map(|index| v1::OrderNode {
             node: u32::from(index.get()),
@@ -98,18 +103,19 @@ impl KeyLifecycle {
         });
         let nodes: Vec<v1::OrderNode> = nodes.collect();
 
-        let lacking = nodes.iter().filter(|it| !it.acked).map(|it| it.node.to_string());
-        let lacking: Vec<String> = lacking.collect();
+        let lacking: Vec<String> =
+            nodes.iter().filter(|node| !node.acked).map(|node| node.node.to_string()).collect();
         let threshold = key.map_or(self.cluster.threshold, |key| key.package.params().threshold());
-        let failure = (lacking.len() >= usize::from(threshold)).then(|| {
-            let message = format!(
-                "the key is retired at the coordinator and its other members, but nodes {} lack the retirement and {threshold} can sign",
-                lacking.join(", ")
-            );
-            let hint = "they get it when they return; then retire the key again to confirm that";
-            refuse(FailureCode::Unavailable, message, hint)
-        });
-        (nodes, failure)
+        if lacking.len() < usize::from(threshold) {
+            return (nodes, None);
+        }
+
+        let message = format!(
+            "the key is retired at the coordinator and its other members, but nodes {} lack the retirement and {threshold} can sign",
+            lacking.join(", ")
+        );
+        let hint = "they get it when they return; then retire the key again to confirm that";
+        (nodes, Some(Failure::new(FailureCode::Unavailable, message).hint(hint)))
     }
 
     /// Sends a key's retirement to a node that has missed it.
@@ -119,23 +125,15 @@ impl KeyLifecycle {
         }
     }
 
-    /// Returns the connected members of a key.
-    fn holders(&self, key_id: &KeyId) -> Vec<Arc<Link>> {
-        let key = self.keys.get(key_id);
-        let nodes = key.map(|key| key.package.nodes().clone()).unwrap_or_default();
-        let links = nodes.values().filter_map(|node| self.links.by_node(node));
-        links.collect()
-    }
-
     /// Collects the shares of the nodes whose operators consent. Waits for the others until the
     /// operation expires or is cancelled.
     pub(super) async fn run_export(
         self: Arc<Self>,
         id: OperationId,
-        matter: KeyExport,
+        export: KeyExport,
         stop: CancellationToken,
     ) {
-        let key_id = key_id_of(&matter.key);
+        let key_id = key_id_of(&export.key);
         let needed =
             self.keys.get(&key_id).map_or(u16::MAX, |key| key.package.params().threshold());
         loop {
@@ -156,15 +154,15 @@ impl KeyLifecycle {
                 return self.end_operation(&id, OperationState::Done, None).await;
             }
 
-            let failure = refuse(
+            let failure = Failure::new(
                 FailureCode::NotYet,
                 format!(
                     "{} of {needed} nodes have given their share; {}",
                     exported.len(),
                     reasons.join("; ")
                 ),
-                "two operators of each node must consent, on that node's machine",
-            );
+            )
+            .hint("two operators of each node must consent, on that node's machine");
             if status.expires_ms <= clock::now_ms() {
                 self.update_key_status(&id, &key_id, |key| {
                     key.set_state(OperationStage::Failed);
@@ -200,18 +198,18 @@ impl KeyLifecycle {
             let index = key.package.index_of(&link.node());
             index.map_or(0, |index| u32::from(index.get()))
         };
-        let links = self.holders(key_id).into_iter();
-        let asked = links.filter(|link| exported.iter().all(|one| one.index != index(link)));
+        let links = self.links.connected_members(&key.package).into_iter();
+        let asked = links.filter(|link| exported.iter().all(|share| share.index != index(link)));
         let calls = asked.map(|link| {
             let export = v1::Export { statements: statements.to_vec() };
             async move {
-                let call = link.call(coordinator_frame::Body::Export(export), NODE_TIMEOUT);
-                let answer = call.await;
+                let answer = link.call(coordinator_frame::Body::Export(export), NODE_TIMEOUT).await;
                 (link, answer)
             }
         });
 
-        let (mut reasons, mut gave) = (Vec::new(), false);
+        let exported_before = exported.len();
+        let mut reasons = Vec::new();
         for (link, answer) in join_all(calls).await {
             let number = link.index();
             match answer {
@@ -220,30 +218,33 @@ impl KeyLifecycle {
                 {
                     log::error!(node = number, key = %key.row.name, "alert: a node has exported its share of a key");
                     exported.push(part);
-                    gave = true;
                 }
                 Ok(_) => reasons.push(format!("node {number}: {}", CallError::WrongKind)),
                 Err(error) => reasons.push(format!("node {number}: {error}")),
             }
         }
 
-        if gave {
-            self.update_status(id, |status| status.exported.clone_from(exported));
-            if let Err(error) = self.store_operation(id).await {
-                log::error!(order = hex::encode(id), %error, "failed to store an exported share; will request it again");
-            }
-
-            let detail = serde_json::json!({
-                "what": "export",
-                "key": hex::encode(key_id),
-                "order": hex::encode(id),
-                "given": exported.len(),
-            });
-            let noted = self.store.note("alert", None, detail, clock::now_ms()).await;
-            if let Err(error) = noted {
-                log::error!(%error, "failed to store an alert");
-            }
+        if exported.len() > exported_before {
+            self.store_exports(id, key_id, exported).await;
         }
         reasons
+    }
+
+    /// Stores the exported shares with their operation, and an alert.
+    async fn store_exports(&self, id: &OperationId, key_id: &KeyId, exported: &[v1::Exported]) {
+        self.update_status(id, |status| status.exported = exported.to_vec());
+        if let Err(error) = self.store_operation(id).await {
+            log::error!(order = hex::encode(id), %error, "failed to store an exported share; will request it again");
+        }
+
+        let detail = serde_json::json!({
+            "what": "export",
+            "key": hex::encode(key_id),
+            "order": hex::encode(id),
+            "given": exported.len(),
+        });
+        if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
+            log::error!(%error, "failed to store an alert");
+        }
     }
 }

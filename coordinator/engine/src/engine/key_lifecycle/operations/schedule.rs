@@ -17,7 +17,10 @@ use quorate_proto::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{OperationId, SCHEDULED, reshares::ReshareAuthority};
+use super::{
+    OperationId, SCHEDULED,
+    reshares::{Pairs, ReshareAuthority},
+};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};
 
 /// Minimum grace period, in milliseconds. A refresh is overdue once it is late by this and by a
@@ -49,6 +52,11 @@ struct QueuedRefresh {
     stop: CancellationToken,
 }
 
+/// Returns whether a key still has the shares that its dealer made.
+fn is_imported_sharing(key: &Key) -> bool {
+    key.row.imported && key.package.epoch().0 == 0
+}
+
 /// Returns whether a key was aborted before its first attempt, as `skip_key` does.
 fn was_skipped(key: &v1::OrderKey) -> bool {
     key.attempt == 0
@@ -77,12 +85,16 @@ impl KeyLifecycle {
         key: &Key,
         now_ms: u64,
     ) -> Option<RefreshSchedule> {
-        if key.row.imported && key.package.epoch().0 == 0 && !key.ended {
+        if key.ended {
+            return None;
+        }
+        if is_imported_sharing(key) {
             return Some(RefreshSchedule::new(0, key.since_ms, now_ms));
         }
+
         let policy = self.governance.policy_at(now_ms).ok()?;
         let every = refresh_every(policy.document(), key.id().as_bytes())?;
-        (!key.ended).then(|| RefreshSchedule::new(every.as_ms(), key.since_ms, now_ms))
+        Some(RefreshSchedule::new(every.as_ms(), key.since_ms, now_ms))
     }
 
     /// Starts the refreshes that are due and possible, and raises an alert for overdue ones.
@@ -91,20 +103,13 @@ impl KeyLifecycle {
         let busy = self.operations.busy();
         let mut committees: BTreeMap<BTreeSet<NodeId>, Vec<QueuedRefresh>> = BTreeMap::new();
         for key in self.keys.all() {
-            let Some(due) = self.refresh_schedule(&key, now_ms) else {
+            let Some(schedule) = self.refresh_schedule(&key, now_ms) else {
                 continue;
             };
-            self.alert_if_overdue(&key, due).await;
-
-            let key_id = key.id();
-            let missing =
-                key.package.nodes().values().any(|node| self.links.by_node(node).is_none());
-            let next = self.next_attempt(&key_id, key.package.epoch().0.saturating_add(1));
-            if now_ms < due.due_ms
-                || busy.contains_key(&key_id)
-                || missing
-                || next > SCHEDULED_ATTEMPTS
-                || self.failed_recently(&key, now_ms)
+            self.alert_if_overdue(&key, schedule).await;
+            if now_ms < schedule.due_ms
+                || busy.contains_key(&key.id())
+                || !self.can_refresh(&key, now_ms)
             {
                 continue;
             }
@@ -121,8 +126,8 @@ impl KeyLifecycle {
         }
 
         for mut refreshes in committees.into_values() {
-            let statuses = self.operations.statuses().into_iter();
-            let history: Vec<v1::OrderKey> = statuses.flat_map(|(_, status)| status.keys).collect();
+            let statuses = self.operations.statuses().into_values();
+            let history: Vec<v1::OrderKey> = statuses.flat_map(|status| status.keys).collect();
             sort_by_last_failure(&mut refreshes, &history);
             self.tasks.spawn(Arc::clone(self).refresh_committee(refreshes));
         }
@@ -136,7 +141,7 @@ impl KeyLifecycle {
         let Some(first) = refreshes.next() else {
             return;
         };
-        let is_renewed = self.run_refresh(first, true).await;
+        let is_renewed = self.run_refresh(first, Pairs::Create).await;
 
         for refresh in refreshes {
             if is_renewed {
@@ -151,51 +156,54 @@ impl KeyLifecycle {
     /// Starts a refresh that renews no pair setups.
     fn spawn_refresh(self: &Arc<Self>, refresh: QueuedRefresh) {
         let lifecycle = Arc::clone(self);
-        self.tasks.spawn(async move { lifecycle.run_refresh(refresh, false).await });
+        self.tasks.spawn(async move { lifecycle.run_refresh(refresh, Pairs::Reuse).await });
     }
 
     /// Runs a refresh to its end. Returns whether the shares were replaced.
-    async fn run_refresh(self: &Arc<Self>, refresh: QueuedRefresh, fresh_pairs: bool) -> bool {
+    async fn run_refresh(self: &Arc<Self>, refresh: QueuedRefresh, pairs: Pairs) -> bool {
         let QueuedRefresh { id, key, stop } = refresh;
-        let authority = ReshareAuthority::Scheduled { fresh_pairs };
-        let is_done = self.run_key(&id, &key, &authority, fresh_pairs, &stop).await;
+        let authority = ReshareAuthority::Scheduled(pairs);
+        let is_done = self.run_key(&id, &key, &authority, pairs, &stop).await;
         self.finish_operation(&id).await;
         is_done
     }
 
-    /// Returns whether a scheduled refresh of this sharing failed recently.
-    fn failed_recently(&self, key: &Key, now_ms: u64) -> bool {
-        let epoch = key.package.epoch().0.saturating_add(1);
+    /// Returns whether all members are connected, an attempt is left, and no scheduled refresh of
+    /// this sharing has failed recently.
+    fn can_refresh(&self, key: &Key, now_ms: u64) -> bool {
         let key_id = key.id();
-        self.operations.statuses().iter().any(|(_, status)| {
-            let about =
-                |one: &v1::OrderKey| one.key_id.as_ref() == key_id.as_bytes() && one.epoch == epoch;
+        let epoch = key.package.epoch().0.saturating_add(1);
+        let is_same_refresh = |other: &v1::OrderKey| {
+            other.key_id.as_ref() == key_id.as_bytes() && other.epoch == epoch
+        };
+        let is_recent_try = |status: &v1::OrderStatus| {
             status.kind == SCHEDULED
-                && status.keys.iter().any(about)
+                && status.keys.iter().any(is_same_refresh)
                 && status.updated_ms.saturating_add(PAUSE_MS) > now_ms
-        })
+        };
+
+        self.links.connected_members(&key.package).len() == key.package.nodes().len()
+            && self.next_attempt(&key_id, epoch) <= SCHEDULED_ATTEMPTS
+            && !self.operations.statuses().values().any(is_recent_try)
     }
 
-    async fn alert_if_overdue(&self, key: &Key, due: RefreshSchedule) {
+    /// Raises an alert when a refresh becomes overdue.
+    async fn alert_if_overdue(&self, key: &Key, schedule: RefreshSchedule) {
         let key_id = key.id();
-        let is_news = {
-            let mut said = self.operations.overdue.lock();
-            if due.overdue {
-                said.insert(key_id)
-            } else {
-                said.remove(&key_id);
-                false
-            }
-        };
-        if !is_news {
+        if !schedule.overdue {
+            self.operations.overdue.lock().remove(&key_id);
             return;
         }
-        log::error!(key = %key.row.name, due_ms = due.due_ms, "alert: the refresh of a key is overdue");
+        if !self.operations.overdue.lock().insert(key_id) {
+            return;
+        }
+
+        log::error!(key = %key.row.name, due_ms = schedule.due_ms, "alert: the refresh of a key is overdue");
         let detail = serde_json::json!({
             "what": "refresh overdue",
             "key": hex::encode(key_id),
             "name": key.row.name,
-            "due_ms": due.due_ms,
+            "due_ms": schedule.due_ms,
         });
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
             log::error!(%error, "failed to store an alert");
@@ -209,7 +217,7 @@ impl KeyLifecycle {
         let id = OperationId::from_bytes(random);
 
         let key_id = key.id();
-        let reason = if key.row.imported && key.package.epoch().0 == 0 {
+        let reason = if is_imported_sharing(key) {
             "which a dealer brought"
         } else {
             "as the policy's refresh_every says"

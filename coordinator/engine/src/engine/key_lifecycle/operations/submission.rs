@@ -10,7 +10,7 @@ use quorate_coordinator_store::{
 };
 use quorate_policy::{
     governance::{KeyOperation, KeyOperationError, authorise},
-    statement::{Plan, SignedStatement},
+    statement::{KeyRef, Plan, SignedStatement},
 };
 use quorate_proto::{
     convert::reshare,
@@ -18,7 +18,7 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode},
 };
 
-use super::{OperationId, Submitter, admission, key_id_of, refuse, subject_of};
+use super::{OperationId, Submitter, admission, key_id_of, subject_of};
 use crate::{
     clock,
     engine::{
@@ -35,26 +35,42 @@ pub(super) const MALFORMED_HINT: &str = "correct the list of statements and subm
 
 /// A submitted operation, decoded.
 pub(super) struct Submission {
-    pub(super) matter: KeyOperation,
-    pub(super) statements: Vec<Bytes>,
+    pub(super) subject: KeyOperation,
+    /// The statements as they were submitted.
+    pub(super) encoded: Vec<Bytes>,
+    /// The same statements, decoded.
     pub(super) signed: Vec<SignedStatement>,
 }
 
-fn read(statements: &[Bytes]) -> Result<Submission, Failure> {
-    let malformed = |message: &str| refuse(FailureCode::Malformed, message, MALFORMED_HINT);
+fn read(encoded: &[Bytes]) -> Result<Submission, Failure> {
+    let malformed =
+        |message: &str| Failure::new(FailureCode::Malformed, message).hint(MALFORMED_HINT);
     let signed =
-        statements.iter().map(|bytes| decode_statement(bytes)).collect::<Result<Vec<_>, _>>()?;
-    let matters: Vec<Option<KeyOperation>> =
-        signed.iter().map(|signed| KeyOperation::of(signed.statement())).collect();
-    let Some(Some(matter)) = matters.first().cloned() else {
+        encoded.iter().map(|bytes| decode_statement(bytes)).collect::<Result<Vec<_>, _>>()?;
+
+    let mut subjects = signed.iter().map(|signed| KeyOperation::of(signed.statement()));
+    let Some(subject) = subjects.next().flatten() else {
         return Err(malformed("a key operation needs at least one statement about keys"));
     };
-    if matters.iter().any(|other| other.as_ref() != Some(&matter)) {
+    if subjects.any(|other| other.as_ref() != Some(&subject)) {
         return Err(malformed(
             "all statements of a key operation must describe the same operation",
         ));
     }
-    Ok(Submission { matter, statements: statements.to_vec(), signed })
+    Ok(Submission { subject, encoded: encoded.to_vec(), signed })
+}
+
+/// Checks that the operation stored under a submission's request id is the same operation.
+fn check_same_subject(
+    known: &v1::OrderStatus,
+    submitted: &Submission,
+    code: FailureCode,
+) -> Result<(), Failure> {
+    if subject_of(known).as_ref() == Some(&submitted.subject) {
+        return Ok(());
+    }
+    Err(Failure::new(code, "another key operation has this request id")
+        .hint("draft a new key operation"))
 }
 
 impl KeyLifecycle {
@@ -70,101 +86,81 @@ impl KeyLifecycle {
         submitter: Submitter,
     ) -> Result<v1::OrderStatus, Failure> {
         let submitted = read(&request.statements)?;
-        let id = OperationId::from_bytes(submitted.matter.request());
+        let id = OperationId::from_bytes(submitted.subject.request());
 
         let _one_at_a_time = self.governance.lock_administration().await;
         let now_ms = clock::now_ms();
         let known = self.operations.status(&id);
-        if let Some(known) = known.as_ref().filter(|known| !known.is(OperationState::Waiting)) {
-            return self.answer_resubmission(&submitted, known);
+        if let Some(known) = &known
+            && !known.is(OperationState::Waiting)
+        {
+            check_same_subject(known, &submitted, FailureCode::Conflict)?;
+            return Ok(known.clone());
         }
 
-        self.check_subject(&submitted.matter)?;
+        self.check_subject(&submitted.subject)?;
         let policy = self.governance.policy_at(now_ms).ok();
         let document = policy.as_ref().map(|policy| policy.document());
         let check = |signed: &[SignedStatement]| authorise(document, &self.cluster, signed, now_ms);
         let submitted = admission::verified(submitted, check)?;
-        if known.as_ref().is_some_and(|it| subject_of(it).as_ref() != Some(&submitted.matter)) {
-            return Err(refuse(
-                FailureCode::Malformed,
-                "another key operation has this request id",
-                "draft a new key operation",
-            ));
+        if let Some(known) = &known {
+            check_same_subject(known, &submitted, FailureCode::Malformed)?;
         }
-
-        if let KeyOperation::Retire(order) = &submitted.matter {
-            self.governance.check_key_unused(order, now_ms)?;
+        if let KeyOperation::Retire(retirement) = &submitted.subject {
+            self.governance.check_key_unused(retirement, now_ms)?;
         }
 
         let is_new = known.is_none();
         let stored = known.map(|known| known.statements).unwrap_or_default();
-        let all = read(&[stored, submitted.statements.clone()].concat())?;
-        let signed = admission::merge(all, |statement| {
+        let all = read(&[stored, submitted.encoded.clone()].concat())?;
+        let merged = admission::merge(all, |statement| {
             policy.as_ref().is_some_and(|policy| verify_statement(policy, statement).is_ok())
         });
 
-        let missing = match check(&signed.signed) {
+        let missing = match check(&merged.signed) {
             Ok(_) => Vec::new(),
             Err(KeyOperationError::Quorum { missing, .. }) => missing,
             Err(error @ KeyOperationError::Never) => {
-                return Err(refuse(
-                    FailureCode::Denied,
-                    error.to_string(),
-                    "change the policy first",
-                ));
+                return Err(Failure::new(FailureCode::Denied, error.to_string())
+                    .hint("change the policy first"));
             }
             Err(error) => {
-                return Err(refuse(FailureCode::Malformed, error.to_string(), MALFORMED_HINT));
+                return Err(
+                    Failure::new(FailureCode::Malformed, error.to_string()).hint(MALFORMED_HINT)
+                );
             }
         };
 
-        let status = self.new_status(&signed, missing, now_ms);
+        let status = self.new_status(&merged, missing, now_ms);
         if status.is(OperationState::Running) {
-            self.check_idle(&signed.matter)?;
+            self.check_idle(&merged.subject)?;
         } else if is_new && submitter == Submitter::Approver {
-            self.operations.check_unstarted(&signed, now_ms)?;
+            self.operations.check_unstarted(&merged, now_ms)?;
         }
         if request.dry_run {
             return Ok(status);
         }
 
         self.governance.record_sign_counts(&submitted.signed).await?;
-        self.store_and_start(signed.matter, status).await
-    }
-
-    /// Answers a repeated submission with the operation's current status.
-    fn answer_resubmission(
-        &self,
-        submitted: &Submission,
-        known: &v1::OrderStatus,
-    ) -> Result<v1::OrderStatus, Failure> {
-        if subject_of(known).as_ref() == Some(&submitted.matter) {
-            Ok(known.clone())
-        } else {
-            Err(refuse(
-                FailureCode::Conflict,
-                "another key operation has this request id",
-                "draft a new key operation",
-            ))
-        }
+        self.store_and_start(merged.subject, status).await
     }
 
     /// Stores an operation, and starts it if a quorum has signed.
     async fn store_and_start(
         self: &Arc<Self>,
-        matter: KeyOperation,
+        subject: KeyOperation,
         status: v1::OrderStatus,
     ) -> Result<v1::OrderStatus, Failure> {
-        let id = OperationId::from_bytes(matter.request());
+        let id = OperationId::from_bytes(subject.request());
         if status.is(OperationState::Waiting) && self.operations.status(&id).is_none() {
             let statuses = self.operations.statuses();
-            let waiting = statuses.iter().filter(|(_, one)| one.is(OperationState::Waiting));
+            let waiting = statuses.values().filter(|other| other.is(OperationState::Waiting));
             if waiting.count() >= MAX_WAITING {
-                return Err(refuse(
+                return Err(Failure::new(
                     FailureCode::Limit,
                     "too many key operations are waiting for signatures",
-                    "cancel some of them",
-                ));
+                )
+                .hint("cancel some of them"));
             }
         }
 
@@ -173,13 +169,13 @@ impl KeyLifecycle {
         log::warn!(
             target: "coordinator::engine::key_lifecycle::operations",
             order = hex::encode(id),
-            kind = matter.word(),
+            kind = subject.word(),
             state = status.state,
             signed = status.statements.len(),
             "key operation submitted"
         );
 
-        self.track_operation(id, Some(matter), status.clone());
+        self.track_operation(id, Some(subject), status.clone());
         if status.is(OperationState::Running) {
             self.start_operation(id);
         }
@@ -187,20 +183,20 @@ impl KeyLifecycle {
     }
 
     /// Checks that an operation matches the current state of its keys.
-    fn check_subject(&self, matter: &KeyOperation) -> Result<(), Failure> {
-        match matter {
-            KeyOperation::Export(matter) => self.referenced_key(&matter.key).map(drop),
-            KeyOperation::Retire(matter) => self.referenced_key(&matter.key).map(drop),
+    fn check_subject(&self, subject: &KeyOperation) -> Result<(), Failure> {
+        match subject {
+            KeyOperation::Export(export) => self.referenced_key(&export.key).map(drop),
+            KeyOperation::Retire(retirement) => self.referenced_key(&retirement.key).map(drop),
             KeyOperation::Reshare(plan) => {
                 let members = plan.members.iter().map(|seat| seat.node);
                 self.check_not_retired(members.chain(plan.dealers.iter().copied()))?;
-                for one in &plan.keys {
-                    let key = self.referenced_key(&one.key)?;
+                for planned in &plan.keys {
+                    let key = self.referenced_key(&planned.key)?;
                     reshare::ordered(
                         plan,
                         &key.row.name,
                         &key.package,
-                        one.first,
+                        planned.first,
                         self.links.roster(),
                     )?;
                 }
@@ -209,56 +205,56 @@ impl KeyLifecycle {
         }
     }
 
-    fn referenced_key(
-        &self,
-        ordered: &quorate_policy::statement::KeyRef,
-    ) -> Result<Arc<Key>, Failure> {
-        let key = self.keys.get(&key_id_of(ordered)).ok_or_else(unknown)?;
-        reshare::check_key(ordered, &key.row.name, &key.package)?;
+    /// Returns the key that a statement names, if the statement describes it correctly.
+    fn referenced_key(&self, reference: &KeyRef) -> Result<Arc<Key>, Failure> {
+        let key = self.keys.get(&key_id_of(reference)).ok_or_else(unknown)?;
+        reshare::check_key(reference, &key.row.name, &key.package)?;
         Ok(key)
     }
 
     /// Checks that no other operation is working on any of the operation's keys.
-    fn check_idle(&self, matter: &KeyOperation) -> Result<(), Failure> {
-        let KeyOperation::Reshare(Plan { keys, .. }) = matter else {
+    fn check_idle(&self, subject: &KeyOperation) -> Result<(), Failure> {
+        let KeyOperation::Reshare(Plan { keys, .. }) = subject else {
             return Ok(());
         };
         let busy = self.operations.busy();
-        match keys.iter().find(|one| busy.contains_key(&key_id_of(&one.key))) {
+        match keys.iter().find(|planned| busy.contains_key(&key_id_of(&planned.key))) {
             None => Ok(()),
-            Some(one) => Err(refuse(
+            Some(planned) => Err(Failure::new(
                 FailureCode::Conflict,
-                format!("another key operation is in progress on key {}", one.key.name),
-                "wait for it to end, or cancel it",
-            )),
+                format!("another key operation is in progress on key {}", planned.key.name),
+            )
+            .hint("wait for it to end, or cancel it")),
         }
     }
 
+    /// Builds the status of an operation, which runs if no signature is `missing`.
     fn new_status(
         &self,
-        signed: &Submission,
+        submission: &Submission,
         missing: Vec<String>,
         now_ms: u64,
     ) -> v1::OrderStatus {
-        let id = OperationId::from_bytes(signed.matter.request());
+        let Submission { subject, encoded, signed } = submission;
+        let id = OperationId::from_bytes(subject.request());
         // The first signer sets the expiry, so that no later one can end the operation early.
-        let expires = signed.signed.first().map(|one| one.statement().common().expires_ms);
+        let expires = signed.first().map(|first| first.statement().common().expires_ms);
 
-        let queued = |key: &quorate_policy::statement::KeyRef| v1::OrderKey {
+        let queued = |key: &KeyRef| v1::OrderKey {
             key_id: Bytes::copy_from_slice(&key.key),
             name: key.name.clone(),
             stage: OperationStage::Queued.to_string(),
             ..Default::default()
         };
-        let keys: Vec<v1::OrderKey> = match &signed.matter {
-            KeyOperation::Export(matter) => vec![queued(&matter.key)],
-            KeyOperation::Retire(matter) => vec![queued(&matter.key)],
+        let keys: Vec<v1::OrderKey> = match subject {
+            KeyOperation::Export(export) => vec![queued(&export.key)],
+            KeyOperation::Retire(retirement) => vec![queued(&retirement.key)],
             KeyOperation::Reshare(plan) => plan
                 .keys
                 .iter()
-                .map(|one| v1::OrderKey {
-                    epoch: one.key.epoch.saturating_add(1),
-                    ..queued(&one.key)
+                .map(|planned| v1::OrderKey {
+                    epoch: planned.key.epoch.saturating_add(1),
+                    ..queued(&planned.key)
                 })
                 .collect(),
         };
@@ -268,10 +264,10 @@ impl KeyLifecycle {
             if missing.is_empty() { OperationState::Running } else { OperationState::Waiting };
         v1::OrderStatus {
             request_id: Bytes::copy_from_slice(id.as_bytes()),
-            kind: signed.matter.word().to_owned(),
+            kind: subject.word().to_owned(),
             state: state.to_string(),
-            lines: signed.matter.lines(),
-            statements: signed.statements.clone(),
+            lines: subject.lines(),
+            statements: encoded.clone(),
             missing,
             total: u32::try_from(keys.len()).unwrap_or(u32::MAX),
             keys,

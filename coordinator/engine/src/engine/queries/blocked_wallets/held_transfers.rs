@@ -32,8 +32,16 @@ struct Hold {
     wallet: WalletId,
     asset: Asset,
     cause: Cause,
-    /// Whether it shows by itself that other transfers of the wallet would be held too.
-    is_conclusive: bool,
+    scope: Scope,
+}
+
+/// What one held transfer shows about its wallet.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    /// Its own amount or fee cap may be the cause.
+    Transfer,
+    /// Other transfers of the wallet would be held too.
+    Wallet,
 }
 
 #[derive(Default)]
@@ -49,8 +57,7 @@ fn hold_of(document: &Document, transfer: &TransferRecord) -> Option<Hold> {
     // The selector of a sweep or a top-up is no wallet's id. Withdrawals go on without them.
     let wallet = intake::wallet(document, &transfer.signed.intent().wallet)?;
     let asset = transfer.payment.asset;
-    let hold =
-        |cause, is_conclusive| Hold { wallet: wallet.id.clone(), asset, cause, is_conclusive };
+    let hold = |cause, scope| Hold { wallet: wallet.id.clone(), asset, cause, scope };
 
     // A transfer that only exceeds a budget has the same reason, but waits for approvers.
     let status = &transfer.request.status;
@@ -60,7 +67,7 @@ fn hold_of(document: &Document, transfer: &TransferRecord) -> Option<Hold> {
     if (waits_for_time || is_being_closed(&transfer.request))
         && status.reasons.iter().any(intake::is_limit)
     {
-        return Some(hold(Cause::LimitSpent, false));
+        return Some(hold(Cause::LimitSpent, Scope::Transfer));
     }
 
     let report = transfer.progress.report.as_ref()?;
@@ -73,12 +80,13 @@ fn hold_of(document: &Document, transfer: &TransferRecord) -> Option<Hold> {
             // All later transfers of the account wait for that nonce.
             let has_nonce = wallet.chain.family() == Family::Ethereum
                 && transfer.state != TransferState::Approved;
-            Some(hold(Cause::FeeAboveCap, has_wallets_cap || has_nonce))
+            let scope = if has_wallets_cap || has_nonce { Scope::Wallet } else { Scope::Transfer };
+            Some(hold(Cause::FeeAboveCap, scope))
         }
-        "limit_spent" => Some(hold(Cause::LimitSpent, false)),
-        "no_gas" if asset != Asset::Native => Some(hold(Cause::NoGas, true)),
+        "limit_spent" => Some(hold(Cause::LimitSpent, Scope::Transfer)),
+        "no_gas" if asset != Asset::Native => Some(hold(Cause::NoGas, Scope::Wallet)),
         // A transfer of the coin also lacks gas if it only asks for too much.
-        "no_gas" | "no_funds" => Some(hold(Cause::NoFunds, false)),
+        "no_gas" | "no_funds" => Some(hold(Cause::NoFunds, Scope::Transfer)),
         _ => None,
     }
 }
@@ -150,7 +158,7 @@ impl HeldTransfers {
         let mut blocked = BlockedWallets::new();
         for (hold, count) in counts {
             let Some(wallet) = document.wallets().get(&hold.wallet) else { continue };
-            let is_general = hold.is_conclusive || count >= SEVERAL;
+            let is_general = hold.scope == Scope::Wallet || count >= SEVERAL;
             let message = match hold.cause {
                 Cause::FeeAboveCap if is_general => "network fees are above the fee cap".to_owned(),
                 Cause::NoGas if is_general => "its main address cannot pay fees".to_owned(),

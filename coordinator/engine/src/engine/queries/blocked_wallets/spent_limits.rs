@@ -52,13 +52,13 @@ fn summed_asset(counter: &LimitCounter) -> Option<Asset> {
 }
 
 impl Queries {
-    /// Returns the wallets that a spent limit blocks. `waiting` has transfers that wait for a limit.
-    pub(super) async fn spent_limits(
+    /// Returns the requests that may show a spent limit: denied ones, those in `waiting`, and
+    /// stalled transfers.
+    async fn suspects(
         &self,
-        document: &Document,
-        denials: &mut Denials,
+        denials: &Denials,
         waiting: Vec<RequestId>,
-    ) -> Result<BlockedWallets, Failure> {
+    ) -> Result<Vec<RequestId>, Failure> {
         // The first check also finds the denials from before this coordinator's start.
         let from_ms =
             if denials.0.is_some() { clock::now_ms().saturating_sub(RECENT_MS) } else { 0 };
@@ -82,6 +82,17 @@ impl Queries {
                 suspects.push(id);
             }
         }
+        Ok(suspects)
+    }
+
+    /// Returns the wallets that a spent limit blocks. `waiting` has transfers that wait for a limit.
+    pub(super) async fn spent_limits(
+        &self,
+        document: &Document,
+        denials: &mut Denials,
+        waiting: Vec<RequestId>,
+    ) -> Result<BlockedWallets, Failure> {
+        let suspects = self.suspects(denials, waiting).await?;
 
         let mut blocked = BlockedWallets::new();
         let mut denied = BTreeMap::new();
@@ -114,7 +125,7 @@ impl Queries {
     ) -> Result<Option<String>, Failure> {
         let key = self.key_lifecycle.keys().of_wallet(wallet);
         let nodes = self.requests.reachable_nodes(key.as_deref());
-        let has_quorum = nodes.up.len() >= usize::from(nodes.highest);
+        let has_quorum = nodes.up.len() >= usize::from(nodes.threshold);
 
         for (demand, usage) in self.limits_used(record).await? {
             // Payments to other recipients go on.

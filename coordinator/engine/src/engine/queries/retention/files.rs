@@ -41,6 +41,7 @@ impl Archive {
         if files.is_empty() {
             return Ok(());
         }
+
         let folder = self.0.clone();
         let written = tokio::task::spawn_blocking(move || write(&folder, &files));
         let written = written.await.map_err(io::Error::other).flatten();

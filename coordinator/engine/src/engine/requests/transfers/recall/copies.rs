@@ -194,7 +194,7 @@ impl Requests {
         // creation lists it. An attempt's own time is not used, because a thief could back-date it.
         let since_ms = transfer_created_ms.saturating_sub(MAX_SKEW_MS);
         self.has_honest_witness(copy_bytes, histories)
-            || was_authentic(&self.governance.book(), copy, since_ms)
+            || was_authentic(&self.governance.records(), copy, since_ms)
     }
 
     /// Returns whether a threshold of nodes has a copy. Fewer are dishonest, so an honest one has
