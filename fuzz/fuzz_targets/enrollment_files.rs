@@ -6,11 +6,12 @@
 use std::fs;
 use std::sync::LazyLock;
 
-use cli::fail::Fail;
-use cli::fuzzing::{
-    self, CertificateRequest, FoundingFile, PolicyFragment, RenewalFields, Requester, TrustRoot,
-};
 use libfuzzer_sys::fuzz_target;
+use quorate_founding::Error;
+use quorate_founding::enrollment::{
+    self, Bundle, FoundingFile, HostRequests, Party, PolicyFragment, Renewal, RenewalFile, Request,
+    TlsKey, TrustRoot, check_entries, read_node_identity,
+};
 use quorate_fuzz::{committee::committee, files, script::Script};
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::id::{ClusterId, PrincipalId};
@@ -28,34 +29,33 @@ const KEY_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04
 
 struct GenuineFiles {
     cluster: ClusterId,
-    requests: [(CertificateRequest, Vec<u8>); 3],
-    renewal: (RenewalFields, Vec<u8>),
+    requests: [(Request, Vec<u8>); 3],
+    renewal: (Renewal, Vec<u8>),
 }
 
 static GENUINE: LazyLock<GenuineFiles> = LazyLock::new(|| {
     let [current, next] = [1, 2].map(|seed| {
-        let pem = fuzzing::pem("PRIVATE KEY", &[KEY_PREFIX, &[seed; 32]].concat());
-        files::temporary(pem.as_bytes())
+        let pem = enrollment::pem("PRIVATE KEY", &[KEY_PREFIX, &[seed; 32]].concat());
+        TlsKey::open(files::temporary(pem.as_bytes()).path()).expect("a key")
     });
     let cluster = quorate_fuzz::backups::cluster();
     let (node, cluster) = (&cluster.nodes[0], cluster.cluster_id.clone());
-    let requesters = [
-        Requester::JoiningNode(node),
-        Requester::Coordinator { address: "coordinator.example:7443" },
-        Requester::Operator,
+    let parties = [
+        Party::Node { identity: node.identity, exchange: node.exchange, joins: true },
+        Party::Coordinator { address: "coordinator.example:7443".parse().expect("an address") },
+        Party::Operator,
     ];
-    let requests = requesters.map(|requester| {
+    let requests = parties.map(|party| {
         let name = PrincipalId::parse("alice").expect("a name");
-        let request = CertificateRequest::sign(cluster.clone(), name, requester, current.path())
-            .expect("a request");
+        let request = Request::sign(cluster.clone(), name, party, &current).expect("a request");
         let text = written(|path| request.write(path));
         (request, text)
     });
     let serial = Serial::from_bytes(&[7; 16]).expect("a serial number");
-    let text =
-        fuzzing::sign_renewal(&cluster, &serial, current.path(), next.path()).expect("a renewal");
-    let renewal = fuzzing::verify_renewal(&text, &cluster).expect("a genuine renewal");
-    let file = fuzzing::encode_renewal_requests(vec![text]).expect("JSON");
+    let text = Renewal::sign(&cluster, &serial, &current, &next).expect("a renewal");
+    let renewal = Renewal::verify(&text, &cluster).expect("a genuine renewal");
+    let file = RenewalFile::Requests { policy: String::new(), requests: vec![text] };
+    let file = written(|path| file.write(path));
     GenuineFiles { cluster, requests, renewal: (renewal, file) }
 });
 
@@ -88,7 +88,7 @@ static BUNDLE: LazyLock<(TrustRoot, Vec<u8>)> = LazyLock::new(|| {
     let (ca, crl, [valid, _]) = &*ISSUED;
     let [cluster, ca] = [&JOINING.0.render(), ca].map(|it| files::temporary(it.as_bytes()));
     let root = TrustRoot::read(cluster.path(), ca.path()).expect("a trust root");
-    let bundle = written(|path| root.write_bundle(crl, &valid.cert_pem, path));
+    let bundle = written(|path| Bundle::new(root.clone(), crl, &valid.cert_pem)?.write(path));
     (root, bundle)
 });
 
@@ -98,13 +98,14 @@ static FOUNDING: LazyLock<(FoundingFile, String)> = LazyLock::new(|| {
     let validity = Validity { from: now, until: now + 86_400 };
     let ca = pki::make_ca(&GENUINE.cluster, validity).expect("a CA");
     let (request, _) = &GENUINE.requests[2];
-    let issued = ca.issue_requested(Role::Operator, Some("alice"), &[], validity, request.spki());
+    let issued = ca.issue_requested(Role::Operator, Some("alice"), &[], validity, &request.spki);
     let certificate = issued.expect("a certificate").cert_pem;
-    let text = FoundingFile::render(&BUNDLE.0, request, &ISSUED.1, &certificate);
+    let host = HostRequests { requests: vec![request.clone()], fragments: Vec::new() };
+    let text = FoundingFile::render(&BUNDLE.0, [9; 32], &[host], &ISSUED.1, &certificate);
     (FoundingFile::read(files::temporary(text.as_bytes()).path()).expect("a founding file"), text)
 });
 
-fn written(write: impl FnOnce(&std::path::Path) -> Result<(), Fail>) -> Vec<u8> {
+fn written(write: impl FnOnce(&std::path::Path) -> Result<(), Error>) -> Vec<u8> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let path = folder.path().join("file");
     write(&path).expect("a file");
@@ -117,8 +118,8 @@ fuzz_target!(|bytes: &[u8]| {
     match GENUINE.requests.get(choice) {
         Some((genuine, text)) => {
             let edited = script.edit(text);
-            match CertificateRequest::read(files::temporary(&edited).path()) {
-                Ok(it) => assert_eq!((it.code(), it.party()), (genuine.code(), genuine.party())),
+            match Request::read(files::temporary(&edited).path()) {
+                Ok(it) => assert_eq!((it.code(), &it.party), (genuine.code(), &genuine.party)),
                 Err(fail) => assert!(edited != *text, "{fail:?}"),
             }
             check_host_requests(script, text);
@@ -137,11 +138,11 @@ fuzz_target!(|bytes: &[u8]| {
 fn check_renewals(script: &mut Script<'_>) {
     let (genuine, text) = &GENUINE.renewal;
     let edited = script.edit(text);
-    let file = fuzzing::read_renewal_requests(files::temporary(&edited).path());
-    let Ok(Some(requests)) = file else {
+    let file = RenewalFile::read(files::temporary(&edited).path());
+    let Ok(Some(RenewalFile::Requests { requests, .. })) = &file else {
         return assert!(edited != *text, "{file:?}");
     };
-    for renewal in requests.iter().flat_map(|it| fuzzing::verify_renewal(it, &GENUINE.cluster)) {
+    for renewal in requests.iter().flat_map(|it| Renewal::verify(it, &GENUINE.cluster)) {
         assert_eq!(renewal, *genuine);
     }
 }
@@ -151,7 +152,7 @@ fn check_certificates(script: &mut Script<'_>, edits_list: bool) {
     let (ca, crl, [valid, revoked]) = &*ISSUED;
     let mut edit = |label, pem: &str| {
         let (_, der) = <(SectionKind, Vec<u8>)>::from_pem_slice(pem.as_bytes()).expect("PEM");
-        fuzzing::pem(label, &script.edit(&der))
+        enrollment::pem(label, &script.edit(&der))
     };
     let list = if edits_list { edit("X509 CRL", crl) } else { crl.clone() };
     let Ok(trust) = Trust::parse(ca.as_bytes(), list.as_bytes(), UnixTime::now()) else {
@@ -169,14 +170,14 @@ fn check_certificates(script: &mut Script<'_>, edits_list: bool) {
 fn check_bundle(script: &mut Script<'_>) {
     let (genuine, text) = &*BUNDLE;
     let edited = script.edit(text);
-    let root = match TrustRoot::read_bundle(files::temporary(&edited).path()) {
-        Ok(root) => root,
+    let root = match Bundle::read(files::temporary(&edited).path()) {
+        Ok(bundle) => bundle.root,
         Err(fail) => return assert!(edited != *text, "{fail:?}"),
     };
     assert_eq!(root.fingerprint() == genuine.fingerprint(), root == *genuine);
     assert_eq!(root.fingerprint().to_string().parse(), Ok(root.fingerprint()));
     assert!(!root.lines().concat().contains(char::is_control));
-    assert!(root.check_entries().is_ok() || root != *genuine);
+    assert!(check_entries(&root.cluster).is_ok() || root != *genuine);
 }
 
 fn check_founding_file(script: &mut Script<'_>) {
@@ -186,8 +187,10 @@ fn check_founding_file(script: &mut Script<'_>) {
         Ok(file) => file,
         Err(fail) => return assert!(edited != text.as_bytes(), "{fail:?}"),
     };
-    assert!(file.fingerprint() != genuine.fingerprint() || file.content() == genuine.content());
-    assert!(!file.content().0.concat().contains(char::is_control));
+    let content =
+        |file: &FoundingFile| ([file.root.lines(), file.host_lines()].concat(), file.recovery_key);
+    assert!(file.fingerprint() != genuine.fingerprint() || content(&file) == content(genuine));
+    assert!(!content(&file).0.concat().contains(char::is_control));
 }
 
 fn check_fragment(script: &mut Script<'_>) {
@@ -208,7 +211,8 @@ fn check_fragment(script: &mut Script<'_>) {
 }
 
 fn check_host_requests(script: &mut Script<'_>, request: &[u8]) {
-    let read = |bytes: &[u8]| fuzzing::read_host_requests(files::temporary(bytes).path());
+    let read =
+        |bytes: &[u8]| HostRequests::read(files::temporary(bytes).path()).map(|host| host.render());
     let text = read(request).expect("a host with one party");
     let edited = script.edit(text.as_bytes());
     let host = read(&edited);
@@ -218,15 +222,12 @@ fn check_host_requests(script: &mut Script<'_>, request: &[u8]) {
 fn check_identity(script: &mut Script<'_>) {
     let (cluster, text) = &*JOINING;
     let file = files::temporary(&script.edit(text.as_bytes()));
-    match fuzzing::read_node_identity(file.path(), cluster, 3) {
+    match read_node_identity(file.path(), cluster, 3) {
         Ok(node) => {
             let mut larger = cluster.clone();
             larger.nodes.push(node);
             let parsed = ClusterFile::parse(larger.render().as_bytes()).expect("a cluster file");
-            assert!(
-                fuzzing::read_node_identity(file.path(), &parsed, 4).is_err(),
-                "a node joined twice"
-            );
+            assert!(read_node_identity(file.path(), &parsed, 4).is_err(), "a node joined twice");
         }
         Err(fail) => assert!(fs::read(&file).expect("a file") != text.as_bytes(), "{fail:?}"),
     }

@@ -5,7 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::{local::LocalCluster, people, sample};
+use cli::people;
+use quorate_demo::local::LocalCluster;
+use quorate_founding::sample;
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     document::{

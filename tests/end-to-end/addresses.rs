@@ -1,7 +1,8 @@
 //! `quorate address`, from a spreadsheet's file to a payment and a removal.
 
-use cli::{sample, transactions::solana::transfer};
 use quorate_client::{Error, Fix, Order};
+use quorate_demo::transactions::solana::transfer;
+use quorate_founding::sample;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 

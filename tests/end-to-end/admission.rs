@@ -122,7 +122,7 @@ fn read_authority(dir: &Path, id: &ClusterId) -> Authority {
 }
 
 /// Connects with valid TLS but without a client certificate.
-async fn no_certificate(cluster: &cli::local::LocalCluster) {
+async fn no_certificate(cluster: &quorate_demo::local::LocalCluster) {
     let entry = &cluster.made().cluster.coordinator;
     let mut roots = RootCertStore::empty();
     let ca =
@@ -148,7 +148,7 @@ async fn no_certificate(cluster: &cli::local::LocalCluster) {
     }
 }
 
-async fn plain_text(cluster: &cli::local::LocalCluster) {
+async fn plain_text(cluster: &quorate_demo::local::LocalCluster) {
     let addr = &cluster.made().cluster.coordinator.addr;
     let mut tcp = tokio::net::TcpStream::connect(addr).await.expect("a connection");
     tcp.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.expect("sent");
@@ -195,7 +195,7 @@ async fn a72_a_certificate_revoked_while_connected_is_cut_off() {
     attempt(&Options::beside(&file, "client")).await.expect("other clients are unaffected");
 }
 
-fn hello(cluster: &cli::local::LocalCluster, index: u16) -> Hello {
+fn hello(cluster: &quorate_demo::local::LocalCluster, index: u16) -> Hello {
     let node = cluster.made().cluster.node(index).expect("a node");
     let identity =
         quorate_core::identity::IdentityPublic::from_bytes(&node.identity).expect("a key");
@@ -212,7 +212,7 @@ fn hello(cluster: &cli::local::LocalCluster, index: u16) -> Hello {
 
 /// Opens a node link with this identity and sends `hello` and an invalid proof. Returns the status
 /// code that ends the link.
-async fn link(cluster: &cli::local::LocalCluster, identity: &Path, hello: Hello) -> Code {
+async fn link(cluster: &quorate_demo::local::LocalCluster, identity: &Path, hello: Hello) -> Code {
     let entry = &cluster.made().cluster.coordinator;
     let ca = cluster.layout().ca();
     let files = Files {

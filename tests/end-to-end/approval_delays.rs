@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use cli::{
-    local::LocalCluster,
-    people,
-    sample::{self, SampleAsset, SampleWallet},
-    transactions::{TRANSFER_GAS, ethereum},
-};
+use cli::people;
 use quorate_client::{Client, Order, Prepared, State};
 use quorate_cluster_testkit::cluster::now_ms;
+use quorate_demo::{
+    local::LocalCluster,
+    transactions::{TRANSFER_GAS, ethereum},
+};
+use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_policy::{chain::Address, intent::SignedIntent, statement::Statement};
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;

@@ -6,11 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cli::{
-    local::{LocalCluster, scrape},
-    sample::SampleWallet,
-};
 use quorate_client::ceremony::Change;
+use quorate_demo::local::{LocalCluster, scrape};
+use quorate_founding::sample::SampleWallet;
 use quorate_testkit::wait::eventually;
 use tempfile::TempDir;
 

@@ -2,14 +2,14 @@
 
 pub(crate) mod bursts;
 
-use cli::{
-    demo::rogue::Reaction,
-    people,
-    sample::{self, SampleAsset, SampleWallet},
-    transactions::{TRANSFER_GAS, ethereum},
-};
+use cli::people;
 use quorate_client::{Order, Prepared, State, Status};
 use quorate_core::identity::ExchangeKey;
+use quorate_demo::{
+    demo::rogue::Reaction,
+    transactions::{TRANSFER_GAS, ethereum},
+};
+use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_policy::{approval::Decision, chain::Address};
 use quorate_proto::v1::FailureCode;
 use quorate_testkit::wait::Deadline;

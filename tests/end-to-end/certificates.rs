@@ -8,8 +8,10 @@ use std::{
     time::Duration,
 };
 
-use cli::{people, sample, transactions::solana::transfer};
+use cli::people;
 use quorate_client::{Client, Error, Options, Order};
+use quorate_demo::transactions::solana::transfer;
+use quorate_founding::sample;
 use quorate_testkit::wait::eventually;
 
 use crate::{

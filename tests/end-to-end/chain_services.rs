@@ -7,14 +7,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cli::{
+use cli::people;
+use quorate_demo::{
     demo::chain::ChainCluster,
     local::{
         LocalCluster,
         anvil::{Anvil, find_anvil},
         relayer::LocalRelayer,
     },
-    people,
 };
 use quorate_policy::document::PolicyHash;
 use quorate_testkit::{edit::EditText as _, skip};

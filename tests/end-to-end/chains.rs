@@ -7,14 +7,14 @@ use bitcoin::{
     bip32::{ChildNumber, DerivationPath, Fingerprint},
     transaction::Version,
 };
-use cli::{
-    local::{Key, LocalCluster, anvil::Anvil},
-    people,
-    sample::{self, SampleAsset, SampleWallet},
-    transactions::{TOKEN_GAS, TRANSFER_GAS, erc20_transfer, ethereum, ethereum_at},
-};
+use cli::people;
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Error, Fix, Order, Released, keys};
+use quorate_demo::{
+    local::{Key, LocalCluster, anvil::Anvil},
+    transactions::{TOKEN_GAS, TRANSFER_GAS, erc20_transfer, ethereum, ethereum_at},
+};
+use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 use serde_json::{Value, json};
 

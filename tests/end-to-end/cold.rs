@@ -79,7 +79,7 @@ async fn a_transfer_is_approved_offline_through_qr_frames() {
     let Some(backend) = Backend::start().await else { return };
     let command = backend.command("");
     let root = command.get_current_dir().expect("the cluster's directory");
-    let to = cli::demo::chain::ChainCluster::customer(2);
+    let to = quorate_demo::demo::chain::ChainCluster::customer(2);
     let send = format!("transfer --wallet eth-hot --amount 15000_USDC --to {to} --wait 0");
     let waiting = backend.run(&send, 5);
     let id = text(&waiting["transfer_id"]);

@@ -2,6 +2,9 @@
 //! database receives the commit, and just before the coordinator receives the acknowledgement.
 
 use parking_lot::Mutex;
+use quorate_demo::DemoError;
+use quorate_demo::local::{LocalCluster, free_addresses, postgres::Server};
+use quorate_founding::trial::{Coordinators, TrialOptions};
 use std::{
     io::{Read, Write},
     net::{Ipv4Addr, Shutdown, TcpListener, TcpStream},
@@ -10,11 +13,7 @@ use std::{
     time::Duration,
 };
 
-use cli::{
-    args::{ClusterInitArgs, CoordinatorsArgs},
-    fail::Exit,
-    local::{LocalCluster, free_addresses, postgres::Server},
-};
+use cli::fail::Exit;
 use quorate_testkit::size::quick_or_full;
 use quorate_testkit::skip;
 
@@ -165,11 +164,11 @@ fn due(planned: &SharedKillPlan) -> Option<KillPlan> {
 async fn either_coordinator_killed_at_any_commit_loses_nothing_and_pays_nothing_twice() {
     let server = match Server::start() {
         Ok(server) => server,
-        Err(fail) if fail.exit == Exit::Unavailable => {
+        Err(DemoError::Other(fail)) if fail.exit == Exit::Unavailable => {
             skip::report("postgres", &fail.message);
             return;
         }
-        Err(fail) => panic!("{}", fail.message),
+        Err(fail) => panic!("{fail}"),
     };
     let end = tokio::time::timeout(TEST_TIMEOUT, payments(&server));
     end.await.expect("it ends");
@@ -182,10 +181,9 @@ async fn shared(server: &Server) -> (TestCluster, [DatabaseProxy; 2]) {
     let proxies = [DatabaseProxy::before(address), DatabaseProxy::before(address)];
     let url = |proxy: &DatabaseProxy| format!("{before}@127.0.0.1:{}/{name}", proxy.port);
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let cluster =
-        ClusterInitArgs::local(dir.path().join("c"), free_addresses(2).expect("two ports"));
-    let coordinators = CoordinatorsArgs { count: 2, postgres: Some(url(&proxies[0])) };
-    let args = ClusterInitArgs { coordinators, ..cluster };
+    let cluster = TrialOptions::local(dir.path().join("c"), free_addresses(2).expect("two ports"));
+    let coordinators = Coordinators { count: 2, postgres: Some(url(&proxies[0])) };
+    let args = TrialOptions { coordinators, ..cluster };
     let made = LocalCluster::create_as(QUORATE.as_ref(), &args, false);
     let mut cluster = made.expect("a cluster");
     let path = cluster.layout().coordinator_config_at(2);

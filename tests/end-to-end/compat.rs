@@ -11,11 +11,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cli::{
-    local::Process,
-    people, sample,
-    transactions::{TRANSFER_GAS, ethereum, solana::transfer},
-};
+use cli::people;
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Error, Fix, Options, Order, Released};
 use quorate_core::{
@@ -23,6 +19,11 @@ use quorate_core::{
     id::Purpose,
     verify::bip340_verify,
 };
+use quorate_demo::{
+    local::Process,
+    transactions::{TRANSFER_GAS, ethereum, solana::transfer},
+};
+use quorate_founding::sample;
 use quorate_node_cli::backup::{file::BackupFile, recovery};
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::v1::ClusterInfo;

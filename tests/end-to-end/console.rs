@@ -6,7 +6,9 @@ use std::{
     net::{SocketAddr, TcpStream},
 };
 
-use cli::{local::free_address, people, sample::SampleWallet};
+use cli::people;
+use quorate_demo::local::free_address;
+use quorate_founding::sample::SampleWallet;
 use quorate_policy::{
     credential::CredentialKey, passkey::SoftwareAuthenticator, statement::signed_hash,
 };

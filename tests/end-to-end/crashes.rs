@@ -5,11 +5,11 @@ use std::{
     time::Duration,
 };
 
-use cli::{
+use quorate_client::{Client, Released, State};
+use quorate_demo::{
     demo::rogue::{Reaction, Rogue},
     local::LocalCluster,
 };
-use quorate_client::{Client, Released, State};
 use quorate_proto::v1::FailureCode;
 use quorate_testkit::size::quick_or_full;
 use quorate_testkit::wait::Deadline;

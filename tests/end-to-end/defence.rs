@@ -1,6 +1,8 @@
 //! Guardians, block lists and the risk gate, with real processes and a local HTTP risk gate.
 
 use parking_lot::Mutex;
+use quorate_demo::{local::free_address, transactions::solana::transfer};
+use quorate_founding::sample;
 use std::{
     io::{Read as _, Write as _},
     net::{SocketAddr, TcpStream},
@@ -8,8 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use cli::local::free_address;
-use cli::{people, sample, transactions::solana::transfer};
+use cli::people;
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Order, Prepared, State};
 use quorate_policy::{

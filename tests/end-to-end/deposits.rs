@@ -7,12 +7,7 @@ use bitcoin::secp256k1::{
     Message, Secp256k1,
     ecdsa::{RecoverableSignature, RecoveryId},
 };
-use cli::{
-    local::LocalCluster,
-    people,
-    sample::{self, SampleAsset, SampleWallet},
-    transactions::{TOKEN_GAS, TRANSFER_GAS, erc20_transfer, ethereum},
-};
+use cli::people;
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
 use quorate_client::{Client, DepositAddresses, Error, Fix, Order, PublicKey, Released};
 use quorate_core::{
@@ -20,6 +15,11 @@ use quorate_core::{
     id::{Attempt, Epoch, KeyId, NodeId, PartyIndex, Purpose, SharingId},
     keys::{KeyFacts, KeyGroup, PublicKeyPackage, PublicPoints},
 };
+use quorate_demo::{
+    local::LocalCluster,
+    transactions::{TOKEN_GAS, TRANSFER_GAS, erc20_transfer, ethereum},
+};
+use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_policy::{
     chain::Address,
     document::{Document, PolicyHash},

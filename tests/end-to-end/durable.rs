@@ -8,8 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::local::LocalCluster;
 use quorate_client::Client;
+use quorate_demo::local::LocalCluster;
 use quorate_testkit::skip;
 use quorate_testkit::wait::Deadline;
 

@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::local::{
+use quorate_demo::local::{
     anvil::{Anvil, find_anvil},
     free_address,
 };

@@ -5,7 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use bitcoin::secp256k1::{PublicKey, Secp256k1, SecretKey};
-use cli::{people, sample};
+use cli::people;
+use quorate_founding::sample;
 use serde_json::Value;
 
 use crate::{

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, process::Output};
 
-use cli::local::{Process, free_address};
+use quorate_demo::local::{Process, free_address};
 use quorate_policy::document::{Document, relayer::relayer_of};
 use serde_json::Value;
 use tempfile::TempDir;

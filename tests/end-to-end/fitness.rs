@@ -5,6 +5,8 @@ mod pins;
 mod rules;
 
 use parking_lot::Mutex;
+use quorate_demo::local::{LocalCluster, free_address};
+use quorate_founding::{sample::SampleWallet, trial::TrialOptions};
 use std::{
     convert::Infallible,
     fs,
@@ -14,11 +16,6 @@ use std::{
     task::{Context, Poll},
 };
 
-use cli::{
-    args::ClusterInitArgs,
-    local::{LocalCluster, free_address},
-    sample::SampleWallet,
-};
 use http_body_util::{BodyExt as _, Full};
 use prost::{Message as _, bytes::Bytes};
 use quorate_client::{Options, ceremony::Change};
@@ -56,9 +53,9 @@ use crate::{
 /// A stopped cluster whose certificates outlast the check of 14 days.
 fn long_lived_cluster() -> (LocalCluster, TempDir) {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let args = ClusterInitArgs {
+    let args = TrialOptions {
         days: 90,
-        ..ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"))
+        ..TrialOptions::local(dir.path().join("c"), free_address().expect("a port"))
     };
     (LocalCluster::create_as(Path::new(QUORATE), &args, false).expect("a cluster"), dir)
 }

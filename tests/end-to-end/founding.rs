@@ -19,7 +19,7 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use cli::local::free_address;
+use quorate_demo::local::free_address;
 use quorate_testkit::skip;
 use serde_json::Value;
 use tempfile::TempDir;

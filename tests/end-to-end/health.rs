@@ -12,11 +12,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cli::{
-    args::{ClusterInitArgs, CoordinatorsArgs},
-    local::{LocalCluster, free_address, scrape},
-};
 use quorate_core::identity::ExchangeKey;
+use quorate_demo::local::{LocalCluster, free_address, scrape};
+use quorate_founding::trial::{Coordinators, TrialOptions};
 use quorate_testkit::disk::SmallDisk;
 use quorate_testkit::wait::eventually;
 use rand_core::UnwrapErr;
@@ -212,13 +210,11 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
 /// A cluster on two servers. The standby comes first in the URL.
 async fn on_postgres(primary: &Instance, standby: &Instance) -> (TestCluster, Checks) {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let cluster = ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"));
+    let cluster = TrialOptions::local(dir.path().join("c"), free_address().expect("a port"));
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port, primary.port);
-    let coordinators = CoordinatorsArgs {
-        count: 1,
-        postgres: Some(format!("postgres://quorate@{hosts}/postgres")),
-    };
-    let args = ClusterInitArgs { coordinators, ..cluster };
+    let coordinators =
+        Coordinators { count: 1, postgres: Some(format!("postgres://quorate@{hosts}/postgres")) };
+    let args = TrialOptions { coordinators, ..cluster };
     let cluster = LocalCluster::create_as(QUORATE.as_ref(), &args, false);
     let mut cluster = cluster.expect("a cluster");
     let checks = Checks::enable(&cluster);

@@ -2,11 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use cli::{
-    demo::rogue::{Reaction, Rogue},
-    people, sample,
-};
+use cli::people;
 use quorate_client::Prepared;
+use quorate_demo::demo::rogue::{Reaction, Rogue};
+use quorate_founding::sample;
 use quorate_policy::{
     approval::Decision,
     document::{Document, PolicyHash},

@@ -13,7 +13,7 @@ use std::{
     process::{Child, Command, Output, Stdio},
 };
 
-use cli::local::free_address;
+use quorate_demo::local::free_address;
 use serde_json::json;
 use tempfile::TempDir;
 

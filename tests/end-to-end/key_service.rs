@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use cli::sample::INITIATOR;
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::initiator::{InitiatorKey, KeyError, Signing};
 use quorate_client::{Error, Fix, Signer};
+use quorate_founding::sample::INITIATOR;
 
 use crate::world::{TestCluster, WALLET};
 

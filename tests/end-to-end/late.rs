@@ -2,8 +2,10 @@
 
 use std::{os::unix::fs::PermissionsExt as _, path::PathBuf};
 
-use cli::{people, sample, transactions::solana::transfer};
+use cli::people;
 use quorate_client::{Error, Fix, Order, Prepared, State, late::Completion};
+use quorate_demo::transactions::solana::transfer;
+use quorate_founding::sample;
 use quorate_policy::{approval::Decision, solana};
 
 use crate::{

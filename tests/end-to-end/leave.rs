@@ -7,8 +7,8 @@ mod wallets;
 use std::{env, ffi::OsString, fs, path::Path, process::Command};
 
 use bip39::Language;
-use cli::local::anvil::{Anvil, find_anvil};
 use quorate_client::ceremony::Change;
+use quorate_demo::local::anvil::{Anvil, find_anvil};
 use quorate_testkit::{archives, skip};
 use serde_json::{Value, json};
 

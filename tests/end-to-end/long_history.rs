@@ -5,8 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::{local::LocalCluster, people, sample};
+use cli::people;
 use prost::Message as _;
+use quorate_demo::local::LocalCluster;
+use quorate_founding::sample;
 use quorate_policy::{
     records::{GovernanceRecord, MAX_ENTRIES},
     statement::{Freeze, SignedStatement, Statement, Unfreeze},

@@ -7,8 +7,8 @@ use bitcoin::secp256k1::{
     Message, Secp256k1,
     ecdsa::{RecoverableSignature, RecoveryId},
 };
-use cli::sample::{SampleAsset, SampleWallet};
 use ed25519_dalek::{Signature, VerifyingKey};
+use quorate_founding::sample::{SampleAsset, SampleWallet};
 use serde_json::Value;
 
 use crate::{

@@ -8,12 +8,13 @@ use std::{
     process::Command,
 };
 
-use cli::{
+use cli::people;
+use quorate_core::identity::ExchangeKey;
+use quorate_demo::{
     demo::rogue::Reaction,
     local::{MetricsPorts, free_address},
-    people, sample,
 };
-use quorate_core::identity::ExchangeKey;
+use quorate_founding::sample;
 use quorate_policy::statement::{Freeze, Statement};
 use quorate_testkit::skip;
 

@@ -63,7 +63,7 @@ async fn approval_screen(backend: &Backend, root: &Path) {
 }
 
 fn waiting_transfer(backend: &Backend, root: &Path) {
-    let to = cli::demo::chain::ChainCluster::customer(2);
+    let to = quorate_demo::demo::chain::ChainCluster::customer(2);
     let send = format!("transfer --wallet eth-hot --amount 15000_USDC --to {to} --wait 0");
     let waiting = backend.run(&send, 5);
     assert!(text(&waiting["detail"]).starts_with("Not ready to sign: "), "{waiting}");

@@ -2,8 +2,8 @@
 
 use std::{fs, path::Path};
 
-use cli::transactions::solana::transfer;
 use ed25519_dalek::SigningKey;
+use quorate_demo::transactions::solana::transfer;
 
 use crate::{
     opaque::{import, signer, submit},

@@ -2,7 +2,7 @@
 //! `tests/chains/solana_runtime.py` checks such transactions against Solana's own runtime.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use cli::sample::SampleWallet;
+use quorate_founding::sample::SampleWallet;
 use quorate_policy::{
     chain::{Address, Asset, Kind},
     solana::{Transaction, build, decode},

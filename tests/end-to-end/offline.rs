@@ -6,7 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::{fail::Exit, local::free_address, sample::SampleWallet};
+use cli::fail::Exit;
+use quorate_demo::local::free_address;
+use quorate_founding::sample::SampleWallet;
 use quorate_testkit::edit::EditText as _;
 use rustix::{
     fs::{CWD, Mode, mkfifoat},

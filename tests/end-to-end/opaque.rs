@@ -7,13 +7,13 @@ use std::{
 };
 
 use bitcoin::secp256k1::{Message, PublicKey, Secp256k1, ecdsa};
-use cli::{
-    local::{Key, LocalCluster, free_address},
-    sample::SampleWallet,
-    transactions::solana::transfer,
-};
 use ed25519_dalek::{Signature, VerifyingKey};
 use hex::FromHex as _;
+use quorate_demo::{
+    local::{Key, LocalCluster, free_address},
+    transactions::solana::transfer,
+};
+use quorate_founding::sample::SampleWallet;
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};

@@ -3,8 +3,9 @@
 
 use std::fs;
 
-use cli::{local::LocalCluster, sample::INITIATOR};
 use quorate_client::{Error, Fix, Signer, error::NOT_PROOF};
+use quorate_demo::local::LocalCluster;
+use quorate_founding::sample::INITIATOR;
 use quorate_policy::chain::Address;
 use serde_json::Value;
 use tokio::task::JoinSet;

@@ -6,14 +6,14 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use cli::{
-    local::{Key, LocalCluster, free_address},
-    people,
-    sample::{self, SampleAsset, SampleWallet},
-    transactions::{TRANSFER_GAS, Withdrawal, ethereum_at},
-};
+use cli::people;
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Order, Released, RequestId, Signer, State, Status};
+use quorate_demo::{
+    local::{Key, LocalCluster, free_address},
+    transactions::{TRANSFER_GAS, Withdrawal, ethereum_at},
+};
+use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_policy::{
     approval::Decision,
     chain::{Address, BitcoinAddress, BitcoinScript, Network},

@@ -3,7 +3,7 @@
 
 use std::{fs, path::Path, process::Output};
 
-use cli::sample::SampleWallet;
+use quorate_founding::sample::SampleWallet;
 use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 

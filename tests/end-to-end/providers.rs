@@ -8,8 +8,9 @@ mod workload;
 
 use std::{fs, process::Output};
 
-use cli::{local::relayer::LocalRelayer, sample::INITIATOR, transactions::erc20_approve_all};
 use quorate_client::{Transfer, TransferState, TransferStatus};
+use quorate_demo::{local::relayer::LocalRelayer, transactions::erc20_approve_all};
+use quorate_founding::sample::INITIATOR;
 use quorate_testkit::edit::EditText as _;
 use serde_json::json;
 

@@ -9,7 +9,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use cli::local::free_address;
+use quorate_demo::local::free_address;
 use serde_json::Value;
 
 use crate::{

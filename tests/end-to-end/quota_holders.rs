@@ -2,11 +2,8 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use cli::{
-    args::ClusterInitArgs,
-    local::{LocalCluster, free_address},
-    sample::SampleWallet,
-};
+use quorate_demo::local::{LocalCluster, free_address};
+use quorate_founding::{sample::SampleWallet, trial::TrialOptions};
 use quorate_policy::document::Document;
 use serde_json::Value;
 
@@ -18,10 +15,10 @@ use crate::{
 #[tokio::test(flavor = "multi_thread")]
 async fn replacing_a_node_proposes_it_as_a_quota_holder_once() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let args = ClusterInitArgs {
+    let args = TrialOptions {
         nodes: 4,
         minority_threshold: true,
-        ..ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"))
+        ..TrialOptions::local(dir.path().join("c"), free_address().expect("a port"))
     };
     let mut cluster = LocalCluster::create_as(Path::new(QUORATE), &args, false).expect("a cluster");
     cluster.start().await.expect("all services come up");

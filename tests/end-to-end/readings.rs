@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use std::fs;
 
-use cli::{fail::Exit, people, sample};
+use cli::{fail::Exit, people};
 use quorate_client::{Error, Prepared, Review, State, Stop};
 use quorate_coordinator::store::{Sqlite, Store as _};
+use quorate_founding::sample;
 use quorate_policy::{
     approval::{Approval, Decision},
     chain::Address,

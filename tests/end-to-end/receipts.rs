@@ -12,13 +12,13 @@ use bitcoin::{
     bip32::{DerivationPath, Fingerprint},
     transaction::Version,
 };
-use cli::{
+use cli::people;
+use quorate_client::{Client, Order, RequestId, keys};
+use quorate_demo::{
     local::{Key, LocalCluster},
-    people,
-    sample::{self, SampleAsset, SampleWallet},
     transactions::{TRANSFER_GAS, Withdrawal, ethereum, solana::transfer},
 };
-use quorate_client::{Client, Order, RequestId, keys};
+use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_policy::{
     approval::Decision,
     chain::{Address, BitcoinAddress, BitcoinScript, Network},

@@ -8,9 +8,10 @@ use std::{
     process::Command,
 };
 
-use cli::{people, sample};
+use cli::people;
 use quorate_audit::{AuditEntry, Kind, Proof, Reader, Trust};
 use quorate_client::Prepared;
+use quorate_founding::sample;
 use quorate_policy::{
     approval::{Approval, Decision},
     statement::Statement,

@@ -11,12 +11,11 @@ mod watcher;
 
 use std::{fmt::Write as _, fs, path::PathBuf};
 
-use cli::{
-    local::{LocalCluster, relayer::LocalRelayer},
-    people, sample,
-};
+use cli::people;
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Transfer, TransferState, TransferStatus};
+use quorate_demo::local::{LocalCluster, relayer::LocalRelayer};
+use quorate_founding::sample;
 
 use self::server::Server;
 use crate::{

@@ -5,13 +5,13 @@ mod watcher;
 
 use std::{fs, net::SocketAddr, path::Path, time::Duration};
 
-use cli::{
+use quorate_client::{Order, RequestId, Transfer, TransferState, TransferStatus};
+use quorate_demo::{
     demo::chain::ChainCluster,
     local::{free_address, relayer::LocalRelayer, scrape},
-    sample::INITIATOR,
     transactions::{TRANSFER_GAS, ethereum},
 };
-use quorate_client::{Order, RequestId, Transfer, TransferState, TransferStatus};
+use quorate_founding::sample::INITIATOR;
 use quorate_testkit::{edit::EditText as _, wait::Deadline};
 use serde_json::{Value, json};
 

@@ -1,14 +1,14 @@
 //! Fee bumps: an approved payment that is stuck is signed again with a higher fee, without new
 //! approvals.
 
-use cli::{
-    local::{Key, LocalCluster},
-    people,
-    sample::{self, SampleAsset, SampleWallet},
-    transactions::{TRANSFER_GAS, Withdrawal, ethereum},
-};
+use cli::people;
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Error, Fix, Order, Prepared, Released, State, error::NOT_PROOF};
+use quorate_demo::{
+    local::{Key, LocalCluster},
+    transactions::{TRANSFER_GAS, Withdrawal, ethereum},
+};
+use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_policy::{
     approval::Decision,
     chain::{Address, BitcoinAddress, BitcoinScript, Network},

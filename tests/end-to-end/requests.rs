@@ -1,7 +1,7 @@
 //! Idempotency and limits under concurrency, through a running cluster.
 
-use cli::sample;
 use quorate_client::{Error, Fix, Order, Prepared, State};
+use quorate_founding::sample;
 
 use crate::world::{TestCluster, WAIT_TIMEOUT, WALLET};
 

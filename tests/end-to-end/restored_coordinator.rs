@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cli::demo::chain::ChainCluster;
+use quorate_demo::demo::chain::ChainCluster;
 use quorate_testkit::{edit::EditText as _, wait::eventually_blocking};
 use serde_json::{Value, json};
 

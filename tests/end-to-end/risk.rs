@@ -6,10 +6,11 @@ use std::{
     process::{Child, Command},
 };
 
-use cli::local::free_address;
-use cli::{people, sample};
+use cli::people;
 use ed25519_dalek::SigningKey;
 use quorate_client::{Order, Prepared, State, Status};
+use quorate_demo::local::free_address;
+use quorate_founding::sample;
 use quorate_policy::draft;
 use quorate_testkit::wait::Deadline;
 use serde_json::{Value, json};

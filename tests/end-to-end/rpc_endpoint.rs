@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::demo::chain::ChainCluster;
+use quorate_demo::demo::chain::ChainCluster;
 use quorate_http::{Caller, Target};
 use serde_json::{Value, json};
 

@@ -8,7 +8,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use cli::local::{anvil::find_anvil, free_address};
+use quorate_demo::local::{anvil::find_anvil, free_address};
 use quorate_testkit::skip;
 
 use crate::world::QUORATE;

@@ -15,7 +15,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use cli::local::free_addresses;
+use quorate_demo::local::free_addresses;
 use quorate_testkit::size::quick_or_full;
 use quorate_testkit::skip;
 use quorate_testkit::wait::eventually_blocking;

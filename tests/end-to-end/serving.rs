@@ -2,8 +2,9 @@
 
 use std::{fs, net::SocketAddr, path::Path, process::Command};
 
-use cli::{local::free_address, people};
+use cli::people;
 use ed25519_dalek::SigningKey;
+use quorate_demo::local::free_address;
 use quorate_testkit::serving::{HttpPort, check};
 
 use crate::{

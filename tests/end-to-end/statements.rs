@@ -8,10 +8,11 @@ use std::{
     process::{Command, Output},
 };
 
-use cli::{local::free_address, sample};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Order, Signer};
 use quorate_cluster_testkit::cluster::now_ms;
+use quorate_demo::local::free_address;
+use quorate_founding::sample;
 use quorate_policy::{
     chain::Address,
     draft,

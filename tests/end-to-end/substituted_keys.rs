@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use cli::sample::{Sample, SampleWallet};
+use quorate_founding::sample::{Sample, SampleWallet};
 use quorate_policy::{credential::CredentialKey, passkey::SoftwareAuthenticator};
 use serde_json::Value;
 

@@ -10,11 +10,9 @@ mod tron;
 
 use std::{fs, process::Output, time::Duration};
 
-use cli::{
-    local::{LocalCluster, relayer::LocalRelayer},
-    sample::INITIATOR,
-};
 use quorate_client::{Client, RequestId, TransferState, TransferStatus, transfer::TransferQuery};
+use quorate_demo::local::{LocalCluster, relayer::LocalRelayer};
+use quorate_founding::sample::INITIATOR;
 use serde_json::Value;
 
 use crate::{

@@ -5,9 +5,9 @@ use std::{
     process::{Command, Output},
 };
 
-use cli::demo::chain::ChainCluster;
 use ed25519_dalek::SigningKey;
 use quorate_client::TransferState;
+use quorate_demo::demo::chain::ChainCluster;
 use quorate_policy::{
     cluster::{ClusterFile, NodeEntry},
     intent::SignedIntent,

@@ -6,10 +6,9 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
+use quorate_demo::local::Process;
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;
-
-use cli::local::Process;
 
 use crate::world::{QUORATE, TestCluster, start_cluster};
 

@@ -3,7 +3,7 @@
 
 use bitcoin::{Psbt, Transaction, TxOut, consensus};
 use bitcoinconsensus::{Utxo, VERIFY_ALL_PRE_TAPROOT, VERIFY_TAPROOT, verify_with_flags};
-use cli::local::anvil::Anvil;
+use quorate_demo::local::anvil::Anvil;
 use serde_json::json;
 
 use crate::world::poll;

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::sample::SampleWallet;
+use quorate_founding::sample::SampleWallet;
 use quorate_policy::document::PolicyHash;
 use quorate_proto::v1::NodeInfo;
 

@@ -7,11 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::{
-    local::{LocalCluster, free_address, relayer::LocalRelayer, scrape},
-    people, sample,
-};
+use cli::people;
 use quorate_client::Client;
+use quorate_demo::local::{LocalCluster, free_address, relayer::LocalRelayer, scrape};
+use quorate_founding::sample;
 use quorate_policy::statement::{Statement, Unfreeze};
 use serde_json::Value;
 

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use cli::local::free_address;
+use quorate_demo::local::free_address;
 use serde_json::Value;
 
 use crate::{

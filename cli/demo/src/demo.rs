@@ -15,16 +15,22 @@ use std::{
     process::Command,
 };
 
+use quorate_founding::{
+    sample,
+    trial::{Coordinators, TRIAL_NOTICE, TrialOptions},
+};
+use quorate_node_cli::output::{Output, Reply, shell_word};
+
 use self::{
     chain::ChainServices,
     report::{Report, program},
 };
 use crate::{
-    args::{ClusterInitArgs, CoordinatorsArgs, DemoArgs},
-    fail::Fail,
-    local::{LocalCluster, free_address, free_addresses, postgres::Server},
-    output::{Output, Reply, shell_word},
-    sample,
+    DemoError, Result,
+    args::DemoArgs,
+    local::{
+        LocalCluster, executable, free_address, free_addresses, postgres::Server, temporary_dir,
+    },
 };
 
 /// Prometheus targets file that `--keep-running` writes to the cluster directory.
@@ -33,12 +39,9 @@ const TARGETS: &str = "prometheus-targets.json";
 const PINS: &str = "pins.json";
 
 /// Runs the demo.
-///
-/// # Errors
-/// Cluster setup fails. Later failures are reported as failed checks.
-pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
-    output.say(crate::init::TRIAL_NOTICE);
-    let report = Report::new(output).verbose(args.verbose);
+pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply> {
+    output.say(TRIAL_NOTICE);
+    let report = Report::new(output, args.verbose);
     if args.console {
         Box::pin(console::run(args, output, report)).await
     } else if args.chain {
@@ -48,7 +51,7 @@ pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> 
     }
 }
 
-async fn run_without_chain(args: &DemoArgs, mut report: Report) -> Result<Reply, Fail> {
+async fn run_without_chain(args: &DemoArgs, mut report: Report) -> Result<Reply> {
     let executable = executable()?;
     let place = DemoDir::new(args)?;
     if let Some(count) = args.coordinators {
@@ -64,7 +67,7 @@ async fn run_without_chain(args: &DemoArgs, mut report: Report) -> Result<Reply,
     };
     if args.keep_running {
         // A wallet that the user adds may need them to have an address.
-        crate::init::backups::turn_on(cluster.made())?;
+        cluster.made().turn_on_backups()?;
     }
     report.check(
         "cluster-init",
@@ -75,8 +78,9 @@ async fn run_without_chain(args: &DemoArgs, mut report: Report) -> Result<Reply,
         ),
     );
 
-    let web = args.keep_running.then(|| WebListener::configure(&cluster)).transpose()?;
+    let mut web = None;
     if args.keep_running {
+        web = Some(WebListener::configure(&cluster)?);
         let targets = place.dir().join(TARGETS);
         cluster.serve_metrics()?.write_targets(&targets)?;
     }
@@ -89,16 +93,11 @@ async fn run_without_chain(args: &DemoArgs, mut report: Report) -> Result<Reply,
         story::run(&mut cluster, &mut report, has_budget).await
     };
 
-    let (nodes, threshold) = (cluster.made().cluster.nodes.len(), cluster.made().cluster.threshold);
+    let file = cluster.made().cluster.clone();
     if let (Some(web), Ok(())) = (web, &end) {
         report.set_next_steps(leave_running(cluster, None, place, &web, args)?);
     }
-    Ok(report.finish(nodes, threshold, &end))
-}
-
-fn executable() -> Result<PathBuf, Fail> {
-    std::env::current_exe()
-        .map_err(|e| Fail::failed(format_args!("cannot locate the current executable: {e}")))
+    Ok(report.finish(&file, &end))
 }
 
 /// Listen address of the coordinator's HTTP API and console.
@@ -109,8 +108,9 @@ impl WebListener {
     /// Browsers allow passkeys for this host name, but not for an IP address.
     const HOST: &str = "localhost";
 
-    fn configure(cluster: &LocalCluster) -> Result<Self, Fail> {
-        let (address, operator) = (free_address()?, sample::INITIATOR);
+    fn configure(cluster: &LocalCluster) -> Result<Self> {
+        let address = free_address()?;
+        let operator = sample::INITIATOR;
         cluster.configure_coordinator(&format!(
             "[http]\nlisten = \"{address}\"\ntls = \"none\"\noperators = [\"{operator}\"]\n"
         ))?;
@@ -129,7 +129,7 @@ fn leave_running(
     place: DemoDir,
     web: &WebListener,
     args: &DemoArgs,
-) -> Result<String, Fail> {
+) -> Result<String> {
     let dir = place.keep();
 
     let more = chain.as_ref().map(ChainServices::connection).unwrap_or_default();
@@ -139,7 +139,8 @@ fn leave_running(
 
     write_pins(&dir)?;
     let connection = connection(&dir, &pids, cluster.id(), web, more)?;
-    std::fs::write(&args.connection, connection).map_err(|e| Fail::write(&args.connection, &e))?;
+    std::fs::write(&args.connection, connection)
+        .map_err(|error| DemoError::write(&args.connection, &error))?;
 
     cluster.release();
     chain.into_iter().for_each(ChainServices::release);
@@ -147,7 +148,7 @@ fn leave_running(
 }
 
 /// Runs `quorate wallet pins` for the example backends.
-fn write_pins(dir: &Path) -> Result<(), Fail> {
+fn write_pins(dir: &Path) -> Result<()> {
     let output = Command::new(executable()?)
         .args(["wallet", "pins", "--profile", "none", "--out"])
         .arg(dir.join(PINS))
@@ -155,12 +156,14 @@ fn write_pins(dir: &Path) -> Result<(), Fail> {
         .arg(dir.join("cluster.toml"))
         .env_clear()
         .output()
-        .map_err(|error| Fail::failed(format_args!("cannot run `quorate wallet pins`: {error}")))?;
+        .map_err(|error| {
+            DemoError::failed(format_args!("cannot run `quorate wallet pins`: {error}"))
+        })?;
     if output.status.success() {
         return Ok(());
     }
     let cause = String::from_utf8_lossy(&output.stderr);
-    Err(Fail::failed(format_args!("`quorate wallet pins` failed: {}", cause.trim())))
+    Err(DemoError::failed(format_args!("`quorate wallet pins` failed: {}", cause.trim())))
 }
 
 fn instructions(dir: &Path, connection: &Path, web: &WebListener, pids: &str) -> String {
@@ -195,7 +198,7 @@ async fn run_with_coordinators(
     args: &DemoArgs,
     count: u16,
     mut report: Report,
-) -> Result<Reply, Fail> {
+) -> Result<Reply> {
     report.heading("Several coordinators and one database");
     let server = match args.postgres {
         Some(_) => None,
@@ -203,18 +206,13 @@ async fn run_with_coordinators(
     };
 
     let url = server.as_ref().map(|server| server.url().to_owned());
-    let coordinators = CoordinatorsArgs { count, postgres: args.postgres.clone().or(url) };
-    let init = ClusterInitArgs {
-        coordinators,
-        ..ClusterInitArgs::local(place.dir(), free_addresses(count)?)
-    };
+    let coordinators = Coordinators { count, postgres: args.postgres.clone().or(url) };
+    let init =
+        TrialOptions { coordinators, ..TrialOptions::local(place.dir(), free_addresses(count)?) };
 
     let mut cluster = LocalCluster::create_as(executable, &init, false)?;
     let end = coordinators::run(&mut cluster, &mut report).await;
-    let made = &cluster.made().cluster;
-    let (nodes, threshold) = (made.nodes.len(), made.threshold);
-    drop(cluster);
-    Ok(report.finish(nodes, threshold, &end))
+    Ok(report.finish(&cluster.made().cluster, &end))
 }
 
 /// Renders the connection file for a wallet backend. It has paths and names, but no secrets.
@@ -224,9 +222,9 @@ fn connection(
     cluster_id: &str,
     web: &WebListener,
     more: Vec<(&str, String)>,
-) -> Result<String, Fail> {
+) -> Result<String> {
     let dir = std::path::absolute(dir)
-        .map_err(|e| Fail::failed(format_args!("{}: {e}", dir.display())))?;
+        .map_err(|error| DemoError::failed(format_args!("{}: {error}", dir.display())))?;
     let path = |below: &str| dir.join(below).display().to_string();
 
     let mut lines = vec![
@@ -263,15 +261,11 @@ enum DemoDir {
 }
 
 impl DemoDir {
-    fn new(args: &DemoArgs) -> Result<Self, Fail> {
+    fn new(args: &DemoArgs) -> Result<Self> {
         if let Some(dir) = &args.dir {
             return Ok(Self::Given(dir.clone()));
         }
-        tempfile::Builder::new()
-            .prefix("quorate-demo-")
-            .tempdir()
-            .map(Self::Temporary)
-            .map_err(|e| Fail::failed(format_args!("cannot create a temporary directory: {e}")))
+        temporary_dir("quorate-demo-").map(Self::Temporary)
     }
 
     fn dir(&self) -> PathBuf {

@@ -9,18 +9,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_client::{Order, ceremony::Change};
+use quorate_client::{Ask, Error, Fix, Order, ceremony::Change};
 use quorate_core::{id::Params, identity::ExchangeKey};
+use quorate_founding::{
+    sample::{self, SampleWallet},
+    trial::TrialOptions,
+};
+use quorate_node_cli::{
+    fail::{Exit, Fail},
+    output::{Output, Reply},
+};
 use rand_core::UnwrapErr;
 use serde_json::{Value, json};
 
 use crate::{
-    args::{ClusterInitArgs, DrillCommand, Loss},
-    fail::{Exit, Fail},
-    local::{Key, LocalCluster, free_address},
-    output::{Output, Reply},
-    people,
-    sample::{self, SampleWallet},
+    DemoError, Result,
+    args::{DrillCommand, Loss},
+    local::{Key, LocalCluster, executable, free_address, temporary_dir},
     transactions::solana::transfer,
 };
 
@@ -34,33 +39,19 @@ const HOLDERS: [u16; 3] = [1, 2, 3];
 const SPARE: u16 = 4;
 
 /// Runs the drill.
-///
-/// # Errors
-/// The shadow cluster cannot be set up, or a step of the drill fails.
-pub(crate) async fn run(command: &DrillCommand, output: Output) -> Result<Reply, Fail> {
+pub async fn run(command: &DrillCommand, output: Output) -> Result<Reply> {
     let DrillCommand::Run(args) = command;
-    let executable = std::env::current_exe()
-        .map_err(|e| Fail::failed(format_args!("cannot locate the current executable: {e}")))?;
-    let dir = tempfile::Builder::new()
-        .prefix("quorate-drill-")
-        .tempdir()
-        .map_err(|e| Fail::failed(format_args!("cannot create a temporary directory: {e}")))?;
+    let executable = executable()?;
+    let dir = temporary_dir("quorate-drill-")?;
 
-    let init = ClusterInitArgs {
+    let init = TrialOptions {
         nodes: 4,
         minority_threshold: true,
-        ..ClusterInitArgs::local(dir.path().join("cluster"), free_address()?)
+        ..TrialOptions::local(dir.path().join("cluster"), free_address()?)
     };
-    let mut drill = Drill {
-        cluster: LocalCluster::create_as(&executable, &init, false)?,
-        output,
-        step: Instant::now(),
-        steps: Vec::new(),
-        payments: 0,
-        key: None,
-    };
+    let cluster = LocalCluster::create_as(&executable, &init, false)?;
 
-    drill.begin().await?;
+    let mut drill = Drill::begin(cluster, output).await?;
     let end = match args.loss {
         Loss::Node => drill.node_loss().await,
         Loss::Total => drill.total_loss().await,
@@ -69,21 +60,13 @@ pub(crate) async fn run(command: &DrillCommand, output: Output) -> Result<Reply,
     Ok(drill.finish(args.loss, &end))
 }
 
-/// Returns a wallet of the shadow key with a short limit window.
-fn wallet(key: &Key) -> SampleWallet {
-    let amounts = (1_000_000_000, 1_000_000_000);
-    let mut wallet = SampleWallet::solana(SHADOW, key.id, ("payee", PAYEE), amounts, "1s");
-    wallet.window = format!("{}s", WINDOW.as_secs());
-    wallet
-}
-
 struct Drill {
     cluster: LocalCluster,
     output: Output,
     step: Instant,
     steps: Vec<(&'static str, Duration)>,
     payments: u8,
-    key: Option<Key>,
+    key: Key,
 }
 
 impl Drill {
@@ -96,38 +79,43 @@ impl Drill {
         self.steps.push((what, took));
     }
 
-    async fn begin(&mut self) -> Result<(), Fail> {
-        self.cluster.start_coordinator()?;
+    async fn begin(mut cluster: LocalCluster, output: Output) -> Result<Self> {
+        let step = Instant::now();
+        cluster.start_coordinator()?;
         for node in HOLDERS {
-            self.cluster.start_node(node)?;
+            cluster.start_node(node)?;
         }
-        self.cluster.connected(HOLDERS.len()).await?;
-        let nodes = HOLDERS.map(u32::from);
-        let key = self.cluster.create_key_on(&nodes, SHADOW, "ed25519", 2).await?;
+        cluster.connected(HOLDERS.len()).await?;
+        let key = cluster.create_key_on(&HOLDERS.map(u32::from), SHADOW, "ed25519", 2).await?;
+
+        let mut drill = Self { cluster, output, step, steps: Vec::new(), payments: 0, key };
+        drill.install_policy().await?;
+        drill.done("a shadow cluster with a 2-of-3 shadow key is running");
+        drill.sign().await?;
+        drill.done("signed a test payment");
+        Ok(drill)
+    }
+
+    /// Installs a policy whose one wallet has the shadow key and a short limit window.
+    async fn install_policy(&self) -> Result<()> {
+        let amounts = (1_000_000_000, 1_000_000_000);
+        let mut wallet = SampleWallet::solana(SHADOW, self.key.id, ("payee", PAYEE), amounts, "1s");
+        wallet.window = format!("{}s", WINDOW.as_secs());
+
         let mut sample = self.cluster.made().sample.clone();
-        sample.wallets.push(wallet(&key));
-        self.key = Some(key);
-        self.cluster.install(&sample).await?;
-        self.done("a shadow cluster with a 2-of-3 shadow key is running");
-        self.sign().await?;
-        self.done("signed a test payment");
-        Ok(())
+        sample.wallets.push(wallet);
+        self.cluster.install(&sample).await.map(drop)
     }
 
     /// Retries a payment from the shadow wallet until one is signed. A node restored from a backup
     /// refuses until the limit window has passed.
-    async fn sign(&mut self) -> Result<(), Fail> {
-        let until = Instant::now().checked_add(TIMEOUT);
-        let initiator = people::read_key(&self.cluster.layout().initiator_key())?;
+    async fn sign(&mut self) -> Result<()> {
+        let started = Instant::now();
         loop {
             self.payments = self.payments.saturating_add(1);
-            let key = self.key.as_ref().ok_or_else(|| Fail::failed("the drill has no key"))?;
-            let raw = transfer(key.solana()?, PAYEE, 1, [self.payments; 32])?;
-            let name = format!("drill-{}", self.payments);
-            match self.pay(&raw, &name, &initiator).await {
-                Err(fail)
-                    if matches!(fail.exit, Exit::Unavailable | Exit::Ended | Exit::Denied)
-                        && until.is_some_and(|until| Instant::now() < until) =>
+            match self.pay().await {
+                Err(DemoError::Client(error))
+                    if may_pass(&error) && started.elapsed() < TIMEOUT =>
                 {
                     tokio::time::sleep(Duration::from_millis(500)).await;
                 }
@@ -136,30 +124,28 @@ impl Drill {
         }
     }
 
-    async fn pay(
-        &self,
-        raw: &[u8],
-        name: &str,
-        initiator: &ed25519_dalek::SigningKey,
-    ) -> Result<(), Fail> {
+    async fn pay(&self) -> Result<()> {
+        let raw = transfer(self.key.solana()?, PAYEE, 1, [self.payments; 32])?;
+        let order = Order::new(SHADOW, raw, format!("drill-{}", self.payments), sample::INITIATOR);
+
         let client = self.cluster.client("client").await?;
-        let order = Order::new(SHADOW, raw.to_vec(), name, sample::INITIATOR);
-        let prepared = client.prepare(&order, initiator).await?;
+        let prepared = client.prepare(&order, &self.cluster.initiator()?).await?;
         client.submit(&prepared).await?;
         client.wait(prepared.id(), TIMEOUT).await?;
         Ok(())
     }
 
-    async fn reshare(&self, change: &Change, who: &[&str]) -> Result<(), Fail> {
+    async fn reshare(&self, change: &Change, who: &[&str]) -> Result<()> {
         let ended = self.cluster.reshare(&[SHADOW], change, who).await?;
         if ended.is_done() {
             Ok(())
         } else {
-            Err(Fail::new(Exit::Ended, format_args!("key operation failed: {}", ended.why())))
+            Err(Fail::new(Exit::Ended, format_args!("key operation failed: {}", ended.why()))
+                .into())
         }
     }
 
-    async fn node_loss(&mut self) -> Result<(), Fail> {
+    async fn node_loss(&mut self) -> Result<()> {
         self.cluster.crash_node(3)?;
         self.cluster.lose_store(3)?;
         self.done("killed node 3 and deleted its store");
@@ -182,10 +168,10 @@ impl Drill {
         Ok(())
     }
 
-    async fn total_loss(&mut self) -> Result<(), Fail> {
+    async fn total_loss(&mut self) -> Result<()> {
         let mut rng = UnwrapErr(getrandom::SysRng);
         let recovery = ExchangeKey::generate(&mut rng);
-        let params = Params::new(2, 3).map_err(Fail::failed)?;
+        let params = Params::new(2, 3).map_err(DemoError::failed)?;
         let parts = quorate_core::backup::split(&recovery, params, &mut rng);
         let mut backups = Vec::new();
         for node in HOLDERS {
@@ -202,7 +188,7 @@ impl Drill {
         self.done("killed all nodes and deleted their stores");
 
         let kept = parts.get(1..).unwrap_or_default();
-        let recovery = quorate_core::backup::join(kept).map_err(Fail::failed)?;
+        let recovery = quorate_core::backup::join(kept).map_err(DemoError::failed)?;
         for (node, files) in &backups {
             self.cluster.restore(*node, files, &recovery)?;
         }
@@ -224,7 +210,7 @@ impl Drill {
         Ok(())
     }
 
-    async fn coordinator_loss(&mut self) -> Result<(), Fail> {
+    async fn coordinator_loss(&mut self) -> Result<()> {
         self.cluster.crash_coordinator()?;
         self.cluster.lose_coordinator_store()?;
         self.done("killed the coordinator and deleted its database");
@@ -240,18 +226,15 @@ impl Drill {
 
     /// Reinstalls the policy. The drill signs new statements, whereas operators would send saved
     /// ones.
-    async fn install_again(&self) -> Result<(), Fail> {
+    async fn install_again(&self) -> Result<()> {
         let client = self.cluster.client("operator").await?;
         if client.policy(0).await.is_ok_and(|policy| policy.active) {
             return Ok(());
         }
-        let mut sample = self.cluster.made().sample.clone();
-        let key = self.key.as_ref().ok_or_else(|| Fail::failed("the drill has no key"))?;
-        sample.wallets.push(wallet(key));
-        self.cluster.install(&sample).await.map(|_| ())
+        self.install_policy().await
     }
 
-    fn finish(self, loss: Loss, end: &Result<(), Fail>) -> Reply {
+    fn finish(self, loss: Loss, end: &Result<()>) -> Reply {
         let word = match loss {
             Loss::Node => "node-loss",
             Loss::Total => "total-loss",
@@ -264,7 +247,7 @@ impl Drill {
             .iter()
             .map(|(what, took)| json!({"step": what, "ms": took.as_secs_f64() * 1000.0}))
             .collect();
-        let failure = end.as_ref().err().map(|fail| fail.message.clone());
+        let failure = end.as_ref().err().map(ToString::to_string);
         let json = json!({
             "drill": word, "ok": failure.is_none(), "steps": steps, "failure": failure,
             "recovery_ms": recovery.as_secs_f64() * 1000.0,
@@ -276,4 +259,14 @@ impl Drill {
             Some(why) => Reply::new(format!("{word}: FAILED: {why}"), json).exit(Exit::CheckFailed),
         }
     }
+}
+
+/// Returns whether a payment may be signed later, while the cluster recovers.
+const fn may_pass(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::Retry(_)
+            | Error::Ask(Ask::Frozen { .. })
+            | Error::Fix(Fix::Denied { .. } | Fix::Ended { .. })
+    )
 }

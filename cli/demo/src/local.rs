@@ -15,12 +15,22 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Options, PublicKey};
+use quorate_founding::{
+    layout::Layout,
+    people,
+    sample::{self, Sample},
+    trial::{PublicFiles, Trial, TrialOptions},
+};
+use quorate_io::bounded::{self, CONFIG_FILE};
+use quorate_node_cli::fail::{Exit, Fail};
 use quorate_policy::{
-    document::PolicyHash,
-    statement::{PolicyConsent, SignedStatement, Statement},
+    document::{Document, PolicyHash},
+    statement::{PolicyConsent, SignedStatement, Statement, StatementHeader},
 };
 use quorate_proto::v1;
+use tempfile::TempDir;
 
 pub use self::{
     life::Ended,
@@ -28,15 +38,7 @@ pub use self::{
     ports::{free_address, free_addresses},
     process::Process,
 };
-use crate::{
-    args::ClusterInitArgs,
-    bounded,
-    fail::{Exit, Fail},
-    init::{self, Made},
-    layout::Layout,
-    people,
-    sample::{self, Sample},
-};
+use crate::{DemoError, Result};
 
 /// Time allowed for the services to connect.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -47,7 +49,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub struct LocalCluster {
     executable: PathBuf,
-    made: Made,
+    made: Trial,
     nodes: BTreeMap<u16, Process>,
     coordinators: BTreeMap<u16, Process>,
     may_outlive: bool,
@@ -55,27 +57,17 @@ pub struct LocalCluster {
 
 impl LocalCluster {
     /// Creates the files of a 2-of-3 cluster under `dir`, without starting it.
-    ///
-    /// # Errors
-    /// The directory is in use.
-    pub fn create(executable: &Path, dir: &Path, may_outlive: bool) -> Result<Self, Fail> {
-        let args = ClusterInitArgs::local(dir.to_owned(), free_address()?);
+    pub fn create(executable: &Path, dir: &Path, may_outlive: bool) -> Result<Self> {
+        let args = TrialOptions::local(dir.to_owned(), free_address()?);
         Self::create_as(executable, &args, may_outlive)
     }
 
     /// Creates the files of a cluster, without starting it. Several coordinators listen on
     /// consecutive ports; see [`free_addresses`].
-    ///
-    /// # Errors
-    /// The directory is in use, or the parameters are inconsistent.
-    pub fn create_as(
-        executable: &Path,
-        args: &ClusterInitArgs,
-        may_outlive: bool,
-    ) -> Result<Self, Fail> {
+    pub fn create_as(executable: &Path, args: &TrialOptions, may_outlive: bool) -> Result<Self> {
         Ok(Self {
             executable: executable.to_owned(),
-            made: init::run(args)?,
+            made: Trial::create(args, PublicFiles::Shared)?,
             nodes: BTreeMap::new(),
             coordinators: BTreeMap::new(),
             may_outlive,
@@ -83,25 +75,19 @@ impl LocalCluster {
     }
 
     /// Adds tables to the first coordinator's configuration; takes effect at its next start.
-    ///
-    /// # Errors
-    /// Its configuration cannot be written.
-    pub fn configure_coordinator(&self, tables: &str) -> Result<(), Fail> {
+    pub fn configure_coordinator(&self, tables: &str) -> Result<()> {
         append(&self.layout().coordinator_config(), tables)
     }
 
     /// Adds tables to the configuration of every node; takes effect at its next start.
-    ///
-    /// # Errors
-    /// A configuration cannot be written.
-    pub fn configure_nodes(&self, tables: &str) -> Result<(), Fail> {
+    pub fn configure_nodes(&self, tables: &str) -> Result<()> {
         let mut nodes = self.indexes().into_iter();
         nodes.try_for_each(|index| append(&self.layout().node_config(index), tables))
     }
 
-    /// Returns the result of cluster initialisation.
+    /// Returns the cluster file and the sample policy.
     #[must_use]
-    pub const fn made(&self) -> &Made {
+    pub const fn made(&self) -> &Trial {
         &self.made
     }
 
@@ -118,10 +104,7 @@ impl LocalCluster {
     }
 
     /// Starts every coordinator and node, and waits until they are connected.
-    ///
-    /// # Errors
-    /// A service does not start.
-    pub async fn start(&mut self) -> Result<(), Fail> {
+    pub async fn start(&mut self) -> Result<()> {
         for number in 1..=self.coordinators() {
             self.start_coordinator_at(number)?;
         }
@@ -134,14 +117,11 @@ impl LocalCluster {
     /// The index of every node.
     #[must_use]
     pub fn indexes(&self) -> Vec<u16> {
-        self.made.cluster.nodes.iter().map(|n| n.index).collect()
+        self.made.cluster.nodes.iter().map(|node| node.index).collect()
     }
 
     /// Starts a node.
-    ///
-    /// # Errors
-    /// The process cannot be started.
-    pub fn start_node(&mut self, index: u16) -> Result<(), Fail> {
+    pub fn start_node(&mut self, index: u16) -> Result<()> {
         let layout = &self.made.layout;
         let process = Process::start(
             &self.executable,
@@ -155,43 +135,31 @@ impl LocalCluster {
     }
 
     /// Kills a node with SIGKILL.
-    ///
-    /// # Errors
-    /// The node is not running.
-    pub fn crash_node(&mut self, index: u16) -> Result<(), Fail> {
+    pub fn crash_node(&mut self, index: u16) -> Result<()> {
         match self.nodes.remove(&index) {
             Some(process) => process.crash(),
-            None => Err(Fail::failed(format_args!("node {index} is not running"))),
+            None => Err(DemoError::failed(format_args!("node {index} is not running"))),
         }
     }
 
     /// Connects to any coordinator with the `client` or `operator` identity.
-    ///
-    /// # Errors
-    /// No coordinator is reachable.
-    pub async fn client(&self, identity: &str) -> Result<Client, Fail> {
+    pub async fn client(&self, identity: &str) -> Result<Client> {
         Ok(Client::connect(&Options::beside(&self.layout().cluster(), identity)).await?)
     }
 
     /// Waits until exactly `count` nodes are connected to each running coordinator.
-    ///
-    /// # Errors
-    /// A service has stopped, or the wait times out.
-    pub async fn connected(&mut self, count: usize) -> Result<(), Fail> {
+    pub async fn connected(&mut self, count: usize) -> Result<()> {
         let mut last = "no coordinator is running".to_owned();
-        let until = deadline(TIMEOUT)?;
-        while Instant::now() < until {
+        let started = Instant::now();
+        while started.elapsed() < TIMEOUT {
             self.check()?;
-            match self.seen().await {
-                Ok(seen) if !seen.is_empty() && seen.iter().all(|here| *here == count) => {
-                    return Ok(());
-                }
-                Ok(seen) => {
-                    if let Some(here) = seen.iter().find(|here| **here != count) {
-                        last = format!("{here} of {count} nodes are connected");
-                    }
-                }
-                Err(fail) => last = fail.message,
+            match self.count_connected().await {
+                Ok(counts) => match counts.iter().find(|connected| **connected != count) {
+                    Some(connected) => last = format!("{connected} of {count} nodes are connected"),
+                    None if counts.is_empty() => {}
+                    None => return Ok(()),
+                },
+                Err(error) => last = error.to_string(),
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -199,24 +167,22 @@ impl LocalCluster {
             Exit::Unavailable,
             format_args!("the cluster is not ready after {} s: {last}", TIMEOUT.as_secs()),
         )
-        .hint(format_args!("read the logs under {}", self.layout().root().display())))
+        .hint(format_args!("read the logs under {}", self.layout().root().display()))
+        .into())
     }
 
     /// Waits until all connected nodes have caught up after a restore.
-    ///
-    /// # Errors
-    /// A service has stopped, or the wait times out.
-    pub async fn caught_up(&mut self) -> Result<(), Fail> {
+    pub async fn caught_up(&mut self) -> Result<()> {
         let client = self.client("client").await?;
-        let until = deadline(TIMEOUT)?;
-        while Instant::now() < until {
+        let started = Instant::now();
+        while started.elapsed() < TIMEOUT {
             self.check()?;
             let info = client.cluster_info().await?;
-            let mut here = info.nodes.iter().filter(|node| node.connected);
+            let mut connected = info.nodes.iter().filter(|node| node.connected);
             let behind = |node: &v1::NodeInfo| {
                 node.status.as_ref().is_none_or(|status| !status.catching_up.is_empty())
             };
-            if !here.any(behind) {
+            if !connected.any(behind) {
                 return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -224,82 +190,57 @@ impl LocalCluster {
         Err(Fail::new(
             Exit::Unavailable,
             format_args!("nodes are still catching up after {} s", TIMEOUT.as_secs()),
-        ))
+        )
+        .into())
     }
 
     /// Checks that all started services are still running.
-    ///
-    /// # Errors
-    /// A service has stopped.
-    pub fn check(&mut self) -> Result<(), Fail> {
+    pub fn check(&mut self) -> Result<()> {
         self.nodes.values_mut().try_for_each(Process::check)?;
         self.coordinators.values_mut().try_for_each(Process::check)
     }
 
     /// Creates an Ed25519 key by a distributed key generation over all nodes.
-    ///
-    /// # Errors
-    /// Key generation fails.
-    pub async fn create_key(&self, name: &str) -> Result<Key, Fail> {
+    pub async fn create_key(&self, name: &str) -> Result<Key> {
         self.create_key_of(name, "ed25519").await
     }
 
     /// Creates a key of a scheme by a distributed key generation over all nodes.
-    ///
-    /// # Errors
-    /// Key generation fails.
-    pub async fn create_key_of(&self, name: &str, scheme: &str) -> Result<Key, Fail> {
+    pub async fn create_key_of(&self, name: &str, scheme: &str) -> Result<Key> {
         let threshold = u32::from(self.made.cluster.threshold);
         self.create_key_on(&[], name, scheme, threshold).await
     }
 
     /// Creates a key on some of the nodes.
-    ///
-    /// # Errors
-    /// Key generation fails.
     pub async fn create_key_on(
         &self,
         nodes: &[u32],
         name: &str,
         scheme: &str,
         threshold: u32,
-    ) -> Result<Key, Fail> {
+    ) -> Result<Key> {
         let client = self.client("operator").await?;
-        let mut stages = Vec::new();
-        let end = client
-            .create_key_on(nodes, name, scheme, threshold, |told| {
-                if stages.last() != Some(&told.stage) {
-                    stages.push(told.stage.clone());
-                }
-            })
-            .await?;
+        let end = client.create_key_on(nodes, name, scheme, threshold, |_| ()).await?;
         Key::new(name, &end)
     }
 
     /// Signs the policy with the genesis quorum, installs it on all services and waits until it is
     /// active.
-    ///
-    /// # Errors
-    /// The coordinator or a node refuses it.
-    pub async fn install(&self, sample: &Sample) -> Result<PolicyHash, Fail> {
+    pub async fn install(&self, sample: &Sample) -> Result<PolicyHash> {
         self.install_text(sample, &sample.render()).await
     }
 
     /// Like [`Self::install`], with policy text that extends the sample.
-    ///
-    /// # Errors
-    /// The policy is invalid or refused.
-    pub async fn install_text(&self, sample: &Sample, text: &str) -> Result<PolicyHash, Fail> {
+    pub async fn install_text(&self, sample: &Sample, text: &str) -> Result<PolicyHash> {
         std::fs::write(self.layout().policy(), text)
-            .map_err(|e| Fail::write(&self.layout().policy(), &e))?;
-        let document =
-            quorate_policy::document::Document::parse(text.as_bytes()).map_err(Fail::failed)?;
+            .map_err(|error| DemoError::write(&self.layout().policy(), &error))?;
+        let document = Document::parse(text.as_bytes()).map_err(DemoError::failed)?;
         let hash = PolicyHash::of(text.as_bytes());
 
         let mut statements = Vec::new();
         for person in sample.people.iter().take(usize::from(sample.quorum)) {
             let consent = PolicyConsent {
-                common: people::common(self.id(), &person.id, sample::CREDENTIAL)?,
+                common: self.header(&person.id)?,
                 policy_id: document.policy_id().as_str().to_owned(),
                 version: document.version(),
                 policy: *hash.as_bytes(),
@@ -311,30 +252,38 @@ impl LocalCluster {
         let info = client.install_policy(text.as_bytes(), &statements).await?;
         for node in &info.nodes {
             if let Some(failure) = &node.failure {
-                return Err(Fail::failed(format_args!(
+                return Err(DemoError::failed(format_args!(
                     "node {} refused the policy: {}",
                     node.index, failure.message
                 )));
             }
         }
 
-        let until = deadline(TIMEOUT)?;
-        while Instant::now() < until {
-            if client.policy(0).await.is_ok_and(|p| p.hash[..] == hash.as_bytes()[..]) {
+        let started = Instant::now();
+        while started.elapsed() < TIMEOUT {
+            if client.policy(0).await.is_ok_and(|policy| policy.hash[..] == hash.as_bytes()[..]) {
                 return Ok(hash);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Err(Fail::new(Exit::Unavailable, "the policy was installed but did not become active"))
+        Err(Fail::new(Exit::Unavailable, "the policy was installed but did not become active")
+            .into())
+    }
+
+    /// Returns the header of a new statement by a sample person.
+    pub(crate) fn header(&self, person: &str) -> Result<StatementHeader> {
+        Ok(people::statement_header(self.id(), person, sample::CREDENTIAL)?)
+    }
+
+    /// Reads the sample initiator's key.
+    pub(crate) fn initiator(&self) -> Result<SigningKey> {
+        Ok(people::read_key(&self.layout().initiator_key())?)
     }
 
     /// Signs a statement with a sample person's key.
-    ///
-    /// # Errors
-    /// The key file cannot be read.
-    pub fn sign(&self, person: &str, statement: &Statement) -> Result<SignedStatement, Fail> {
+    pub fn sign(&self, person: &str, statement: &Statement) -> Result<SignedStatement> {
         let key = people::read_key(&self.layout().person_key(person))?;
-        SignedStatement::sign(statement, &key).map_err(Fail::failed)
+        SignedStatement::sign(statement, &key).map_err(DemoError::failed)
     }
 
     /// The process id of a node, if it runs.
@@ -368,34 +317,41 @@ pub struct Key {
 }
 
 impl Key {
-    fn new(name: &str, end: &v1::DkgProgress) -> Result<Self, Fail> {
+    fn new(name: &str, end: &v1::DkgProgress) -> Result<Self> {
         let public = PublicKey::decode(&end.public_package)?;
         if public.id()[..] != end.key_id[..] || public.bytes() != end.public_key {
             return Err(Fail::new(
                 Exit::Security,
                 format_args!("the public key package of {name} belongs to another key"),
-            ));
+            )
+            .into());
         }
         Ok(Self { name: name.to_owned(), id: public.id(), public })
     }
 
     /// The Solana account of an Ed25519 key.
-    ///
-    /// # Errors
-    /// The key is not an Ed25519 key.
-    pub fn solana(&self) -> Result<[u8; 32], Fail> {
+    pub fn solana(&self) -> Result<[u8; 32]> {
         <[u8; 32]>::try_from(self.public.bytes())
-            .map_err(|_| Fail::failed(format_args!("key {} is not an ed25519 key", self.name)))
+            .map_err(|_| DemoError::failed(format_args!("key {} is not an ed25519 key", self.name)))
     }
 }
 
-fn append(config: &Path, tables: &str) -> Result<(), Fail> {
-    let text = bounded::read_text(config, bounded::CONFIG_FILE)?;
-    std::fs::write(config, format!("{text}\n{tables}")).map_err(|e| Fail::write(config, &e))
+fn append(config: &Path, tables: &str) -> Result<()> {
+    let text =
+        bounded::read_text(config, CONFIG_FILE).map_err(|error| Fail::read(config, &error))?;
+    std::fs::write(config, format!("{text}\n{tables}"))
+        .map_err(|error| DemoError::write(config, &error))
 }
 
-fn deadline(patience: Duration) -> Result<Instant, Fail> {
-    Instant::now()
-        .checked_add(patience)
-        .ok_or_else(|| Fail::failed("the system clock is out of range"))
+/// Returns the path of this program, which also runs the services.
+pub(crate) fn executable() -> Result<PathBuf> {
+    std::env::current_exe().map_err(|error| {
+        DemoError::failed(format_args!("cannot locate the current executable: {error}"))
+    })
+}
+
+pub(crate) fn temporary_dir(prefix: &str) -> Result<TempDir> {
+    TempDir::with_prefix(prefix).map_err(|error| {
+        DemoError::failed(format_args!("cannot create a temporary directory: {error}"))
+    })
 }

@@ -14,7 +14,7 @@ use bitcoin::{
 use quorate_client::{Error, keys, keys::Child};
 use quorate_policy::chain::{Address, BitcoinAddress};
 
-use crate::fail::Fail;
+use crate::{DemoError, Result};
 
 /// One gwei in wei.
 const GWEI: u128 = 1_000_000_000;
@@ -106,11 +106,8 @@ pub struct Withdrawal<'w> {
 
 impl Withdrawal<'_> {
     /// Builds the unsigned PSBT.
-    ///
-    /// # Errors
-    /// The inputs do not cover the amount and fee, or a path is invalid.
-    pub fn psbt(&self) -> Result<Vec<u8>, Fail> {
-        let own = |below: Option<&str>| -> Result<Own, Fail> {
+    pub fn psbt(&self) -> Result<Vec<u8>> {
+        let own = |below: Option<&str>| -> Result<Own> {
             let path = match below {
                 Some(below) => format!("{}/{below}", self.path),
                 None => self.path.clone(),
@@ -137,7 +134,7 @@ impl Withdrawal<'_> {
         let rest = all
             .checked_sub(self.amount)
             .and_then(|rest| rest.checked_sub(self.fee))
-            .ok_or_else(|| Fail::invalid("the inputs do not cover the amount and fee"))?;
+            .ok_or_else(|| DemoError::invalid("the inputs do not cover the amount and fee"))?;
         let change = own(Some("1/0"))?;
 
         let tx = Transaction {
@@ -153,7 +150,7 @@ impl Withdrawal<'_> {
             ],
         };
 
-        let mut psbt = Psbt::from_unsigned_tx(tx).map_err(Fail::failed)?;
+        let mut psbt = Psbt::from_unsigned_tx(tx).map_err(DemoError::failed)?;
         for (input, (own, satoshi, derived)) in psbt.inputs.iter_mut().zip(&spent) {
             input.witness_utxo = Some(TxOut {
                 value: Amount::from_sat(*satoshi),
@@ -180,15 +177,16 @@ struct Own {
 }
 
 impl Own {
-    fn new(child: &Child) -> Result<Self, Fail> {
+    fn new(child: &Child) -> Result<Self> {
         let wrong = |_| {
             Error::from(quorate_client::Fix::Malformed {
                 message: "the public key is not a valid curve point".to_owned(),
             })
         };
-        let address = Address::parse(&child.address("bitcoin:mainnet")?).map_err(Fail::failed)?;
+        let address =
+            Address::parse(&child.address("bitcoin:mainnet")?).map_err(DemoError::failed)?;
         let Address::Bitcoin(address) = address else {
-            return Err(Fail::failed("a bitcoin address was expected"));
+            return Err(DemoError::failed("a bitcoin address was expected"));
         };
         let steps: Vec<ChildNumber> = child
             .path()

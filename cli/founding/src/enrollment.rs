@@ -1,14 +1,14 @@
 //! The public files that parties exchange to found or join a cluster and to renew certificates.
 //!
 //! A party sends a [`Request`] to the CA and gets a [`Bundle`] back. Private keys stay in its
-//! [`HostDir`].
+//! [`HostDir`](crate::host::HostDir).
 
 mod bundle;
 mod csr;
 mod founding;
 mod fragment;
-mod host_dir;
 mod host_requests;
+mod identity;
 mod renewal;
 mod request;
 mod root;
@@ -17,26 +17,34 @@ use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_host::settings::{ConfigError, Reader};
+use quorate_io::bounded::TLS_FILE;
 
-pub(crate) use self::{
+pub use self::{
     bundle::{Bundle, revocation_lists},
     csr::TlsKey,
-    founding::{FoundingFile, is_joining},
+    founding::FoundingFile,
     fragment::{PolicyFragment, ServiceKey, ServiceRole},
-    host_dir::HostDir,
     host_requests::HostRequests,
+    identity::read_node_identity,
     renewal::{Renewal, RenewalFile},
     request::{Party, Request},
-    root::{Fingerprint, TrustRoot, check_entries, read_cluster},
+    root::{Fingerprint, TrustRoot, check_entries},
 };
-use crate::{bounded, disk, fail::Fail};
+pub(crate) use self::{
+    identity::check_new_node,
+    root::{certificates, read_cluster},
+};
+use crate::{Error, Result, disk};
+
+/// The hint for a file that is not as its sender wrote it.
+const CHANGED_HINT: &str = "the file was changed after it was written; ask its sender for it again";
 
 /// The maximum number of requests that one command reads.
 pub(crate) const MAX_REQUESTS: usize = 1024;
 
 /// Reads one of these files, without the byte order mark and line endings that mail may add.
-pub(crate) fn read_text(path: &Path) -> Result<String, Fail> {
-    let text = bounded::read_text(path, bounded::TLS_FILE)?;
+pub fn read_text(path: &Path) -> Result<String> {
+    let text = disk::read_text(path, TLS_FILE)?;
     Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
 }
 
@@ -48,12 +56,16 @@ fn has_format(text: &str, format: &str) -> bool {
     first.is_some_and(|(_, value)| value.trim() == format!("\"{format}\""))
 }
 
+fn is_file_of(path: &Path, format: &str) -> bool {
+    read_text(path).is_ok_and(|text| has_format(&text, format))
+}
+
 /// Parses a file with `fields`, and fails on any missing, invalid or unknown key.
 fn parse<T>(
     path: &Path,
     text: &str,
     fields: impl FnOnce(&mut Reader<'_>) -> Option<T>,
-) -> Result<T, Fail> {
+) -> Result<T> {
     let mut reader = Reader::new(text);
     let _checked_by_caller = reader.text("", "format", None);
     let value = fields(&mut reader);
@@ -62,10 +74,11 @@ fn parse<T>(
     for problem in &mut problems {
         problem.message = problem.message.replace('\n', " ");
     }
-    value.filter(|_| problems.is_empty()).ok_or_else(|| {
-        Fail::invalid(ConfigError::new(path, problems))
-            .hint("the file was changed after it was written; ask its sender for it again")
-    })
+
+    match value {
+        Some(value) if problems.is_empty() => Ok(value),
+        _ => Err(Error::invalid(ConfigError::new(path, problems)).hint(CHANGED_HINT)),
+    }
 }
 
 /// Reads and converts a string field.
@@ -79,21 +92,22 @@ fn field<T, E: std::fmt::Display>(
 }
 
 /// Fails if `path` holds anything but an earlier file of this format.
-fn check_replaceable(path: &Path, format: &str) -> Result<(), Fail> {
-    if path.symlink_metadata().is_err() || read_text(path).is_ok_and(|it| has_format(&it, format)) {
+fn check_replaceable(path: &Path, format: &str) -> Result<()> {
+    if path.symlink_metadata().is_err() || is_file_of(path, format) {
         return Ok(());
     }
-    Err(Fail::write(path, &std::io::ErrorKind::AlreadyExists.into()))
+    Err(Error::already_exists(path))
 }
 
 /// Writes a file of this format, replacing only an earlier one.
-fn write(path: &Path, format: &str, text: &str) -> Result<(), Fail> {
+fn write(path: &Path, format: &str, text: &str) -> Result<()> {
     check_replaceable(path, format)?;
     disk::replace(path, text.as_bytes())
 }
 
 /// Encodes DER as PEM, with 64 characters a line.
-pub(crate) fn pem(label: &str, der: &[u8]) -> String {
+#[must_use]
+pub fn pem(label: &str, der: &[u8]) -> String {
     let lines: String = der.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
     format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }
@@ -104,7 +118,7 @@ fn grouped(bytes: &[u8], group_bytes: usize) -> String {
 }
 
 /// Parses hexadecimal digits in either case, ignoring the separators between groups.
-pub(crate) fn parse_grouped<const N: usize>(text: &str) -> Result<[u8; N], String> {
+pub fn parse_grouped<const N: usize>(text: &str) -> Result<[u8; N], String> {
     let digits = text.replace([' ', '-', ':'], "");
     let mut bytes = [0; N];
     hex::decode_to_slice(digits, &mut bytes)

@@ -22,7 +22,7 @@ enum Host {
 
 impl HostPort {
     /// Parses an address that others connect to, which excludes the wildcard addresses.
-    pub(crate) fn parse_dialable(text: &str) -> Result<Self, &'static str> {
+    pub fn parse_dialable(text: &str) -> Result<Self, &'static str> {
         let address: Self = text.parse()?;
         if address.is_wildcard() {
             return Err(
@@ -66,15 +66,18 @@ impl FromStr for HostPort {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let named = || {
-            let (name, port) = text.rsplit_once(':')?;
-            let port = port.parse().ok()?;
-            is_host_name(name).then(|| Self { host: Host::Name(name.to_ascii_lowercase()), port })
+        const EXPECTED: &str = "expected HOST:PORT with a port from 1 to 65535, such as coord.example.com:7443, 10.0.0.5:7443 or [::1]:7443";
+        let address = if let Ok(socket) = text.parse::<SocketAddr>() {
+            Self::from(socket)
+        } else if let Some((name, port)) = text.rsplit_once(':')
+            && let Ok(port) = port.parse()
+            && is_host_name(name)
+        {
+            Self { host: Host::Name(name.to_ascii_lowercase()), port }
+        } else {
+            return Err(EXPECTED);
         };
-        let address = text.parse::<SocketAddr>().ok().map(Self::from).or_else(named);
-        address.filter(|address| address.port != 0).ok_or(
-            "expected HOST:PORT with a port from 1 to 65535, such as coord.example.com:7443, 10.0.0.5:7443 or [::1]:7443",
-        )
+        if address.port == 0 { Err(EXPECTED) } else { Ok(address) }
     }
 }
 

@@ -1,4 +1,4 @@
-//! `quorate install`: moves services' directories to the locations that their units use.
+//! Moves services' directories to the locations that their units use.
 //!
 //! The configuration is copied and is read-only for the service. The store and its companion files
 //! are moved, because a node must never have two stores.
@@ -27,118 +27,106 @@ use quorate_file_guard::disk::sync_folder_of;
 use quorate_host::settings::read_text;
 use quorate_node_cli::user::User;
 use rustix::fs::{FlockOperation, OFlags, fcntl_lock};
-use serde_json::{Value, json};
 use tempfile::TempDir;
 use zeroize::Zeroizing;
 
-use self::{
-    copy::Ownership,
+use self::copy::Ownership;
+pub use self::{
     plan::{Plan, Role},
+    start::finish_removal,
 };
-use crate::{
-    args::install::{InstallArgs, UNIT_CONFIG_DIR, UNIT_STATE_DIR},
-    fail::{Exit, Fail},
-    output::{Reply, printable},
-};
+use crate::{Error, Result};
 
+/// The parent of the packaged units' configurations.
+pub const UNIT_CONFIG_DIR: &str = "/etc/quorate";
+/// The parent of the packaged units' stores.
+pub const UNIT_STATE_DIR: &str = "/var/lib/quorate";
 /// The file in an installed configuration's directory that holds the path of its source.
 const SOURCE_FILE: &str = "installed-from";
 
+/// Where and how services are installed.
+#[derive(Debug)]
+pub struct InstallOptions<'a> {
+    /// The unit's instance name, instead of the service's number.
+    pub instance: Option<&'a str>,
+    /// The service's user, instead of the packaged one.
+    pub user: Option<&'a str>,
+    /// The parent of the configuration's directory.
+    pub config_dir: &'a Path,
+    /// The parent of the store's directory.
+    pub state_dir: &'a Path,
+    /// The parent of a node's backup folder.
+    pub backup_folder: Option<&'a Path>,
+    /// The recovery key of a node that has accepted no founding file.
+    pub recovery_key: Option<[u8; 32]>,
+    /// Whether the backups may be on the file system of the store.
+    pub same_file_system: bool,
+    /// Whether [`Installation::start_all`] will follow.
+    pub start: bool,
+    /// Whether the units already fit another user or other directories.
+    pub custom_units: bool,
+}
+
 /// A service that has passed the checks that need no privileges.
-struct Installation {
-    plan: Plan,
-    unit: String,
-    user: String,
+#[expect(missing_debug_implementations, reason = "its configuration may hold a password")]
+pub struct Installation {
+    /// The destination of each file.
+    pub plan: Plan,
+    /// The name of its unit, without `.service`.
+    pub unit: String,
+    /// The user that runs it.
+    pub user: String,
     /// The installed configuration's directory.
-    settings: PathBuf,
+    pub settings: PathBuf,
     /// The installed store's directory.
-    state: PathBuf,
-    backups: Option<PathBuf>,
+    pub state: PathBuf,
+    /// A node's backup folder.
+    pub backups: Option<PathBuf>,
+    /// Describes the drop-in without which the packaged unit cannot run this installation.
+    pub missing_drop_in: Option<String>,
     /// The installed configuration.
     text: Zeroizing<String>,
 }
 
-/// Runs the subcommand.
-pub(crate) fn run(args: &InstallArgs) -> Result<Reply, Fail> {
-    let mut lines = Vec::new();
-    let mut services = Vec::new();
-    for folder in &args.folders {
-        if args.start
-            && let Some(settings) = start::finish_removal(folder, &args.config_dir)?
-        {
-            let folder = folder.display();
-            let settings = settings.display();
-            lines.push(format!("{folder} was installed earlier, as {settings}"));
-        } else {
-            services.push(Installation::prepare(args, folder)?);
-        }
-    }
-
-    if !args.dry_run {
-        services.iter_mut().try_for_each(Installation::install)?;
-    }
-    if args.start {
-        for action in [["enable", "--now"].as_slice(), &["is-active"]] {
-            services.iter().try_for_each(|service| start::systemctl(action, &service.unit))?;
-        }
-        for service in &services {
-            start::remove_source(&service.plan, &service.settings)?;
-        }
-    }
-
-    let mut results = Vec::new();
-    for service in &services {
-        let (human, json) = service.describe(args);
-        lines.push(human);
-        results.push(json);
-    }
-    if args.start {
-        lines.push(
-            "Once every host has started its services, an operator checks them:\n  quorate cluster status"
-                .to_owned(),
-        );
-    }
-    let json = match results.as_slice() {
-        [only] if args.folders.len() == 1 => only.clone(),
-        _ => json!({"services": results}),
-    };
-    Ok(Reply::new(lines.join("\n"), json))
-}
-
 impl Installation {
-    fn prepare(args: &InstallArgs, folder: &Path) -> Result<Self, Fail> {
+    /// Checks the service in `folder`. Changes nothing.
+    pub fn prepare(options: &InstallOptions<'_>, folder: &Path) -> Result<Self> {
         let plan = Plan::of(folder)?;
         let role = plan.role.word();
-        let instance = args.name.as_ref().unwrap_or(&plan.instance);
+        let instance = options.instance.unwrap_or(&plan.instance);
 
         let within = |dir: &Path| {
             std::path::absolute(dir.join(format!("{role}-{instance}")))
-                .map_err(|e| Fail::read(dir, &e))
+                .map_err(|error| Error::read(dir, &error))
         };
-        let settings = within(&args.config_dir)?;
-        let state = within(&args.state_dir)?;
+        let settings = within(options.config_dir)?;
+        let state = within(options.state_dir)?;
         if settings == state {
             let message = "--config-dir and --state-dir are the same directory";
-            return Err(Fail::new(Exit::Usage, message));
+            return Err(Error::usage(message));
         }
 
         let mut text = plan.configuration(&state)?;
         let mut backups = None;
         if plan.role == Role::Node {
-            let folder = backups.insert(backups::folder(args, &state)?);
-            text = backups::configure(args, &plan, &text, folder)?;
+            let folder = backups.insert(backups::folder(options, &state)?);
+            text = backups::configure(options, &plan, &text, folder)?;
         }
-        if args.start {
+        if options.start {
             start::check_independent(&plan, &text)?;
         }
 
         let unit = format!("quorate-{role}@{instance}");
-        let user = args.user.clone().unwrap_or_else(|| format!("quorate-{role}"));
-        let service = Self { plan, unit, user, settings, state, backups, text };
-        if args.start
-            && let Some(message) = service.missing_drop_in(args)
+        let user = options.user.map_or_else(|| format!("quorate-{role}"), str::to_owned);
+        let mut service =
+            Self { plan, unit, user, settings, state, backups, missing_drop_in: None, text };
+        if !options.custom_units {
+            service.missing_drop_in = service.needed_drop_in();
+        }
+        if options.start
+            && let Some(message) = &service.missing_drop_in
         {
-            return Err(Fail::new(Exit::Usage, message).hint(
+            return Err(Error::usage(message).hint(
                 "nothing was changed; use the packaged user and directories, or write that drop-in and add --custom-units",
             ));
         }
@@ -148,8 +136,7 @@ impl Installation {
         Ok(service)
     }
 
-    /// Describes the drop-in without which the packaged unit cannot run this installation.
-    fn missing_drop_in(&self, args: &InstallArgs) -> Option<String> {
+    fn needed_drop_in(&self) -> Option<String> {
         let name = self.state.file_name().unwrap_or_default();
         let packaged = |parent: &str| Path::new(parent).join(name);
 
@@ -169,24 +156,25 @@ impl Installation {
             needs.push(format!("ReadWritePaths={}", folder.display()));
         }
 
-        if needs.is_empty() || args.custom_units {
+        if needs.is_empty() {
             return None;
         }
         Some(format!("{} needs a drop-in with {}", self.unit, needs.join(", ")))
     }
 
-    fn install(&mut self) -> Result<(), Fail> {
+    /// Installs the service, or resumes an interrupted installation.
+    pub fn install(&mut self) -> Result<()> {
         let owner = User::named(&self.user).map_err(|fail| {
-            Fail::from(fail).hint(
+            Error::from(fail).hint(
                 "the package creates the users; after installing the tarball, run systemd-sysusers",
             )
         })?;
-        let _held = lock(&self.plan.store)?;
+        let _lock = lock(&self.plan.store)?;
         // Plan again under the lock: the service may have been running until now.
         self.plan = Plan::of(&self.plan.folder)?;
 
         if let Some(folder) = &self.backups {
-            copy::create_public_dir(folder).map_err(|e| Fail::write(folder, &e))?;
+            copy::create_public_dir(folder).map_err(|error| Error::write(folder, &error))?;
             Ownership::state(&owner).finish_folder(folder)?;
         }
         if !self.has_begun() {
@@ -205,7 +193,7 @@ impl Installation {
     }
 
     /// Fails unless the destinations hold this service, with a copy of every file of the source.
-    fn check_copies(&self) -> Result<(), Fail> {
+    fn check_copies(&self) -> Result<()> {
         let plan = &self.plan;
         let is_named = self.settings.symlink_metadata().is_ok();
         let settings = if is_named { self.settings.clone() } else { draft_path(&self.settings) };
@@ -213,7 +201,7 @@ impl Installation {
             |(name, from): (&String, &PathBuf)| copy::is_copied(from, &settings.join(name));
         if !self.state.is_dir() || !plan.settings.iter().all(has_copy) {
             let place = if is_named { &self.settings } else { &self.state };
-            return Err(Fail::invalid(format_args!("{} already exists", place.display())).hint(
+            return Err(Error::invalid(format_args!("{} already exists", place.display())).hint(
                 "nothing is ever overwritten: for another service, choose another instance name with --name",
             ));
         }
@@ -222,7 +210,7 @@ impl Installation {
         if !installed.is_ok_and(|installed| installed == self.text) {
             let message =
                 format!("{} already exists with another configuration", settings.display());
-            return Err(Fail::invalid(message)
+            return Err(Error::invalid(message)
                 .hint("repeat the command with its first options, or edit the installed file"));
         }
 
@@ -230,7 +218,7 @@ impl Installation {
             let [old, new] = [&plan.folder, &self.state].map(|dir| dir.join(name));
             if !copy::is_copied(&old, &new) {
                 let message = format!("{} differs from {}", old.display(), new.display());
-                return Err(Fail::new(Exit::Conflict, message).hint(
+                return Err(Error::conflict(message).hint(
                     "nothing was deleted, but a service must never use two stores; move away the directory in which it has not run",
                 ));
             }
@@ -240,32 +228,32 @@ impl Installation {
 
     /// Builds both drafts, and renames the state's once they are complete, synced, and the
     /// configuration loads from there.
-    fn place_state(&self, owner: &User) -> Result<(), Fail> {
+    fn place_state(&self, owner: &User) -> Result<()> {
         let plan = &self.plan;
         let settings = draft(&self.settings)?;
         let state = draft(&self.state)?;
-        let kept = Ownership::settings(owner);
-        let own = Ownership::state(owner);
+        let read_only = Ownership::settings(owner);
+        let writable = Ownership::state(owner);
         for (name, from) in &plan.settings {
-            copy::tree(from, &settings.path().join(name), kept)?;
+            copy::tree(from, &settings.path().join(name), read_only)?;
         }
         let config = settings.path().join(plan.role.file());
-        copy::text(&self.text, &plan.config, &config, kept)?;
+        copy::text(&self.text, &plan.config, &config, read_only)?;
         let source = plan.folder.to_string_lossy();
-        copy::text(&source, &plan.config, &settings.path().join(SOURCE_FILE), kept)?;
+        copy::text(&source, &plan.config, &settings.path().join(SOURCE_FILE), read_only)?;
         for name in &plan.state {
-            copy::tree(&plan.folder.join(name), &state.path().join(name), own)?;
+            copy::tree(&plan.folder.join(name), &state.path().join(name), writable)?;
         }
 
         plan.check(&config, &self.state)?;
-        kept.finish_folder(settings.path())?;
-        own.finish_folder(state.path())?;
-        sync_folder_of(settings.path()).map_err(|e| Fail::write(&self.settings, &e))?;
+        read_only.finish_folder(settings.path())?;
+        writable.finish_folder(state.path())?;
+        sync_folder_of(settings.path()).map_err(|error| Error::write(&self.settings, &error))?;
         let _kept_for_a_repeat = [settings.keep(), state.keep()];
         rename_draft(&self.state)
     }
 
-    fn remove_old_state(&self) -> Result<(), Fail> {
+    fn remove_old_state(&self) -> Result<()> {
         let plan = &self.plan;
         let remove = |path: &Path| {
             if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
@@ -274,7 +262,7 @@ impl Installation {
         let removed = old.try_for_each(|path| remove(&path));
         let removed = removed.and_then(|()| sync_folder_of(&plan.store));
         removed.map_err(|error| {
-            Fail::failed(format_args!(
+            Error::failed(format_args!(
                 "the store is in {}, but its copy in {} was not removed: {error}",
                 self.state.display(),
                 plan.folder.display()
@@ -283,64 +271,28 @@ impl Installation {
         })
     }
 
-    /// Returns the result and the next step, as text and as JSON.
-    fn describe(&self, args: &InstallArgs) -> (String, Value) {
-        let Self { plan, unit, user, .. } = self;
-        let source = plan.folder.display();
-        let mut settings: Vec<&str> = plan.settings.keys().map(String::as_str).collect();
-        settings.insert(0, plan.role.file());
-        let state = match plan.state.as_slice() {
-            [] => "nothing yet".to_owned(),
-            names => names.join(", "),
-        };
+    /// Returns whether it is a node without a store.
+    #[must_use]
+    pub fn needs_restore(&self) -> bool {
+        let store = self.state.join(self.plan.store.file_name().unwrap_or_default());
+        self.plan.role == Role::Node && !store.exists()
+    }
 
-        let mut human = format!(
-            "{}: {}\n{}: {}\n",
-            self.settings.display(),
-            printable(&settings.join(", ")),
-            self.state.display(),
-            printable(&state),
-        );
-        if let Some(folder) = &self.backups {
-            human.push_str(&format!("{}: backups\n", folder.display()));
+    /// Starts installed services and, once all are active, deletes their source directories.
+    pub fn start_all(services: &[Self]) -> Result<()> {
+        for action in [["enable", "--now"].as_slice(), &["is-active"]] {
+            services.iter().try_for_each(|service| start::systemctl(action, &service.unit))?;
         }
-        if let Some(warning) = self.missing_drop_in(args) {
-            human.push_str(&format!("warning: {warning}\n"));
-        }
-
-        if args.dry_run {
-            human.push_str("nothing was changed");
-        } else if args.start {
-            human.push_str(&format!("started {unit}, and deleted {source}"));
-        } else {
-            human.push_str(&format!(
-                "{source} no longer has a store, but still has its keys: delete it, unless it is the original next to the CA.\n"
-            ));
-            let store = self.state.join(plan.store.file_name().unwrap_or_default());
-            human.push_str(&if plan.role == Role::Node && !store.exists() {
-                format!(
-                    "This node has no store: restore it with `quorate backup restore`, as user {user}. Then start it:\n"
-                )
-            } else {
-                "Start the service:\n".to_owned()
-            });
-            human.push_str(&format!("  systemctl enable --now {unit}"));
-        }
-
-        let json = json!({
-            "unit": format!("{unit}.service"), "user": user,
-            "config": self.settings.join(plan.role.file()), "state_dir": self.state,
-            "copied": settings, "moved": plan.state, "dry_run": args.dry_run,
-            "backup_folder": self.backups, "started": args.start,
-        });
-        (human, json)
+        services
+            .iter()
+            .try_for_each(|service| start::remove_source(&service.plan, &service.settings))
     }
 }
 
 /// Keeps the service from running in its old directory during the installation.
-fn lock(store: &Path) -> Result<File, Fail> {
+fn lock(store: &Path) -> Result<File> {
     let in_use = || {
-        Fail::new(Exit::Conflict, format_args!("{} is in use", store.display()))
+        Error::conflict(format_args!("{} is in use", store.display()))
             .hint("first stop the service that runs from this directory")
     };
     let mut options = File::options();
@@ -357,11 +309,11 @@ fn lock(store: &Path) -> Result<File, Fail> {
         .truncate(false)
         .mode(0o600)
         .open(&path)
-        .map_err(|e| Fail::write(&path, &e))?;
+        .map_err(|error| Error::write(&path, &error))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(in_use()),
-        Err(TryLockError::Error(error)) => Err(Fail::write(&path, &error)),
+        Err(TryLockError::Error(error)) => Err(Error::write(&path, &error)),
     }
 }
 
@@ -370,14 +322,14 @@ fn draft_path(place: &Path) -> PathBuf {
     place.with_file_name(format!(".part-{}", name.display()))
 }
 
-fn draft(place: &Path) -> Result<TempDir, Fail> {
+fn draft(place: &Path) -> Result<TempDir> {
     let above = place.parent().unwrap_or(place);
     let made =
         copy::create_public_dir(above).and_then(|()| copy::private_temp_dir(&draft_path(place)));
-    made.map_err(|e| Fail::write(above, &e).hint("run this as root"))
+    made.map_err(|error| Error::write(above, &error).hint("run this as root"))
 }
 
-fn rename_draft(place: &Path) -> Result<(), Fail> {
+fn rename_draft(place: &Path) -> Result<()> {
     let renamed = fs::rename(draft_path(place), place).and_then(|()| sync_folder_of(place));
-    renamed.map_err(|e| Fail::write(place, &e))
+    renamed.map_err(|error| Error::write(place, &error))
 }

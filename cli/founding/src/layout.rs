@@ -1,18 +1,43 @@
 //! The locations of a cluster's files.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+};
 
+use quorate_io::bounded::TLS_FILE;
 use quorate_policy::cluster::{ClusterFile, MAX_COORDINATORS};
 
-use crate::{bounded, disk, fail::Fail};
+use crate::{Result, disk};
 
-/// The kinds of holder that get a certificate by name.
-pub(crate) const HOLDERS: [&str; 2] = ["approver", "client"];
+/// The kind of a certificate's holder, which is part of the name of its record at the CA.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HolderKind {
+    /// A person who approves or governs.
+    Approver,
+    /// A backend, or a service such as a relayer.
+    Client,
+    /// A person who administers the cluster.
+    Operator,
+    /// A node or a coordinator.
+    Service,
+}
+
+impl fmt::Display for HolderKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Approver => "approver",
+            Self::Client => "client",
+            Self::Operator => "operator",
+            Self::Service => "service",
+        })
+    }
+}
 
 /// The name of the coordinator with this number, and of its directory: `coordinator`,
 /// `coordinator-2` and so on.
 #[must_use]
-pub(crate) fn coordinator_name(number: u16) -> String {
+pub fn coordinator_name(number: u16) -> String {
     match number {
         1 => "coordinator".to_owned(),
         number => format!("coordinator-{number}"),
@@ -76,7 +101,7 @@ impl Layout {
 
     /// The directory of the coordinator with this number, from 1.
     #[must_use]
-    pub(crate) fn coordinator_at(&self, number: u16) -> PathBuf {
+    pub fn coordinator_at(&self, number: u16) -> PathBuf {
         self.root.join(coordinator_name(number))
     }
 
@@ -95,47 +120,56 @@ impl Layout {
 
     /// Copies the cluster's public files into the directory of every service, client and approver
     /// here, so that each is self-contained when it moves to its host.
-    ///
-    /// # Errors
-    /// A file cannot be read or written.
-    pub(crate) fn hand_out(&self, cluster: &ClusterFile) -> Result<(), Fail> {
-        let nodes = cluster.nodes.iter().map(|node| self.node(node.index));
-        let coordinators = self.coordinators();
-        let coordinators = coordinators.iter().map(|it| self.coordinator_at(*it));
-        let folders: Vec<PathBuf> =
-            nodes.filter(|folder| folder.is_dir()).chain(coordinators).collect();
-        for file in self.public().iter().filter(|file| file.exists()) {
-            let bytes = bounded::read(file, bounded::TLS_FILE)?;
-            for folder in &folders {
-                if let Some(name) = file.file_name() {
-                    disk::replace(&folder.join(name), &bytes)?;
+    pub(crate) fn distribute(&self, cluster: &ClusterFile) -> Result<()> {
+        let mut services: Vec<PathBuf> =
+            cluster.nodes.iter().map(|node| self.node(node.index)).collect();
+        services.retain(|dir| dir.is_dir());
+        services.extend(self.coordinators().into_iter().map(|number| self.coordinator_at(number)));
+
+        for file in self.public_files().iter().filter(|file| file.exists()) {
+            let bytes = disk::read(file, TLS_FILE)?;
+            for dir in &services {
+                disk::replace(&dir.join(file.file_name().unwrap_or_default()), &bytes)?;
+            }
+        }
+
+        for kind in [HolderKind::Approver, HolderKind::Client] {
+            for entry in self.holders(kind).read_dir().into_iter().flatten().flatten() {
+                let holder = Self::new(&entry.path());
+                // A directory with a different CA may belong to another cluster.
+                if self.has_same_authority(&holder) {
+                    self.copy_public_files(&holder)?;
                 }
             }
         }
-        let holders = HOLDERS.iter().flat_map(|kind| self.holders(kind).read_dir());
-        let holders = holders.flatten().flatten().map(|folder| Self::new(&folder.path()));
-        // Skip a directory with a different CA: it may belong to another cluster.
-        let authority = |of: &Self| bounded::read(&of.ca().join("ca.pem"), bounded::TLS_FILE).ok();
-        holders
-            .filter(|holder| authority(holder).is_some_and(|own| Some(own) == authority(self)))
-            .try_for_each(|holder| self.hand_to(&holder))
+        Ok(())
     }
 
-    fn public(&self) -> [PathBuf; 3] {
-        [self.cluster(), self.ca().join("ca.pem"), self.crl()]
+    fn has_same_authority(&self, other: &Self) -> bool {
+        let read = |layout: &Self| disk::read(&layout.ca_certificate(), TLS_FILE);
+        matches!((read(self), read(other)), (Ok(ours), Ok(theirs)) if ours == theirs)
+    }
+
+    fn public_files(&self) -> [PathBuf; 3] {
+        [self.cluster(), self.ca_certificate(), self.crl()]
     }
 
     /// Copies the cluster's public files to the same locations in another layout.
-    pub(crate) fn hand_to(&self, other: &Self) -> Result<(), Fail> {
-        let mut files = self.public().into_iter().zip(other.public());
-        files.try_for_each(|(from, to)| {
-            disk::replace(&to, &bounded::read(&from, bounded::TLS_FILE)?)
-        })
+    pub(crate) fn copy_public_files(&self, other: &Self) -> Result<()> {
+        for (from, to) in self.public_files().into_iter().zip(other.public_files()) {
+            disk::replace(&to, &disk::read(&from, TLS_FILE)?)?;
+        }
+        Ok(())
     }
 
-    /// The parent directory for one kind of [`HOLDERS`].
-    pub(crate) fn holders(&self, kind: &str) -> PathBuf {
+    /// The parent of the directories that the CA has written for one kind of holder.
+    #[must_use]
+    pub fn holders(&self, kind: HolderKind) -> PathBuf {
         self.root.join(format!("{kind}s"))
+    }
+
+    pub(crate) fn ca_certificate(&self) -> PathBuf {
+        self.ca().join("ca.pem")
     }
 
     /// The revocation list.

@@ -1,6 +1,6 @@
 //! Generated policy documents: the first policy of a new cluster, and the demo's.
 
-use std::{collections::BTreeMap, fmt::Write as _};
+use std::fmt::Write as _;
 
 use quorate_policy::{
     chain::{Chain, implementation},
@@ -16,6 +16,8 @@ pub const GROUP: &str = "treasury";
 pub const CREDENTIAL: &str = "key";
 /// ID of the machine that initiates payments.
 pub const INITIATOR: &str = "backend";
+/// The delay before a loosening takes effect, in a first policy.
+pub const LOOSEN_DELAY: &str = "24h";
 
 /// Transaction kind for nonce, stake and token accounts that only the wallet controls.
 const OWN_ACCOUNT: &str = "own_account";
@@ -124,6 +126,33 @@ pub struct Sample {
 }
 
 impl Sample {
+    /// Returns the first policy of a cluster: its governors, and no wallet. The initiator's key
+    /// matters only for [`Self::render`].
+    pub(crate) fn of_cluster(cluster: &ClusterFile, not_before_ms: u64) -> Self {
+        let mut people: Vec<SamplePerson> = Vec::new();
+        for governor in &cluster.genesis.governors {
+            let id = governor.person.to_string();
+            let credential = (governor.credential.to_string(), governor.key.clone());
+            match people.iter_mut().find(|person| person.id == id) {
+                Some(person) => person.credentials.push(credential),
+                None => people.push(SamplePerson { id, credentials: vec![credential] }),
+            }
+        }
+
+        Self {
+            cluster: cluster.cluster_id.to_string(),
+            not_before_ms,
+            loosen_delay: LOOSEN_DELAY.to_owned(),
+            unfreeze_delay: "0s".to_owned(),
+            quorum: u16::try_from(cluster.genesis.min).unwrap_or(u16::MAX),
+            exports: 0,
+            quota_holders: cluster.nodes.iter().map(|node| node.index).collect(),
+            people,
+            initiator: [0; 32],
+            wallets: Vec::new(),
+        }
+    }
+
     /// Renders the policy of a trial cluster, whose secrets are all on one machine, as TOML.
     #[must_use]
     pub fn render(&self) -> String {
@@ -138,7 +167,8 @@ impl Sample {
     }
 
     /// Renders a founded cluster's policy, with these machines by id and public key.
-    pub(crate) fn render_with_machines(&self, machines: &[(String, [u8; 32])]) -> String {
+    #[must_use]
+    pub fn render_with_machines(&self, machines: &[(String, [u8; 32])]) -> String {
         let mut text = String::new();
         // Writing to a string cannot fail.
         let _infallible = self.write(machines, "", &mut text);
@@ -195,26 +225,10 @@ impl Sample {
 
 /// Drafts the first policy of a founded cluster: its governors, these machines, and no wallet. The
 /// text depends only on the arguments, so a repeated command drafts the same bytes.
-pub(crate) fn first_policy(cluster: &ClusterFile, machines: &[(String, [u8; 32])]) -> String {
-    let mut people: BTreeMap<&str, Vec<(String, CredentialKey)>> = BTreeMap::new();
-    for governor in &cluster.genesis.governors {
-        let credential = (governor.credential.to_string(), governor.key.clone());
-        people.entry(governor.person.as_str()).or_default().push(credential);
-    }
-    let person = |(id, credentials): (&str, _)| SamplePerson { id: id.to_owned(), credentials };
-    let sample = Sample {
-        cluster: cluster.cluster_id.to_string(),
-        not_before_ms: 0,
-        loosen_delay: "24h".to_owned(),
-        unfreeze_delay: "0s".to_owned(),
-        quorum: u16::try_from(cluster.genesis.min).unwrap_or(u16::MAX),
-        exports: 0,
-        quota_holders: cluster.nodes.iter().map(|node| node.index).collect(),
-        people: people.into_iter().map(person).collect(),
-        // Not written.
-        initiator: [0; 32],
-        wallets: Vec::new(),
-    };
+#[must_use]
+pub fn first_policy(cluster: &ClusterFile, machines: &[(String, [u8; 32])]) -> String {
+    let mut sample = Sample::of_cluster(cluster, 0);
+    sample.people.sort_by(|one, other| one.id.cmp(&other.id));
     sample.render_with_machines(machines)
 }
 
@@ -236,7 +250,9 @@ impl SampleWallet {
             self.path
         )?;
         writeln!(to, "chain = \"{chain}\"\nkinds = [{kinds}]\nmax_fee = \"{}\"", self.max_fee)?;
-        if Chain::parse(chain).is_ok_and(|it| implementation(it.family()).info().has_replacements) {
+        if Chain::parse(chain)
+            .is_ok_and(|chain| implementation(chain.family()).info().has_replacements)
+        {
             writeln!(to, "max_replacement_fee = \"{}\"", self.max_fee)?;
         }
 
@@ -292,7 +308,7 @@ impl SampleWallet {
 }
 
 /// Commented-out wallet, address and rules for a new cluster's policy, to be filled in.
-pub(crate) const TEMPLATE: &str = r#"
+pub const TEMPLATE: &str = r#"
 # After `quorate key create hot`, define a wallet for the key, its allowed recipients and its rules:
 #
 # [[wallet]]
@@ -352,7 +368,7 @@ mod tests {
             quota_holders: vec![1, 2, 3],
             quorum: 2,
             people,
-            initiator: crate::people::generate_key()
+            initiator: quorate_node_cli::seed::generate_key()
                 .expect("randomness")
                 .verifying_key()
                 .to_bytes(),
@@ -361,7 +377,7 @@ mod tests {
     }
 
     fn key() -> CredentialKey {
-        let key = crate::people::generate_key().expect("randomness");
+        let key = quorate_node_cli::seed::generate_key().expect("randomness");
         CredentialKey::Ed25519(key.verifying_key().to_bytes())
     }
 

@@ -1,100 +1,111 @@
-//! The addresses and configurations of a new cluster's coordinators.
+//! The configurations of a new node and a new coordinator.
 
 use std::path::Path;
 
+use quorate_coordinator::store::Postgres;
 use zeroize::Zeroizing;
 
-use super::{PublicFiles, write};
-use crate::{
-    args::CoordinatorsArgs,
-    fail::{Exit, Fail},
-    host_port::HostPort,
-    people::write_secret,
-};
+use crate::{Error, HostPort, Result, disk};
 
 /// The maximum length of a database URL, in bytes.
 const MAX_URL: usize = 1024;
 
-/// Returns each coordinator's address: consecutive ports from `first`.
-///
-/// # Errors
-/// The ports are out of range, several coordinators have no database, or its URL is invalid.
-pub(super) fn addresses(first: &HostPort, args: &CoordinatorsArgs) -> Result<Vec<HostPort>, Fail> {
-    match &args.postgres {
-        Some(url) => check_url(url)?,
-        None if args.count > 1 => {
-            return Err(Fail::new(
-                Exit::Usage,
-                format_args!("{} coordinators need a shared database", args.count),
-            )
-            .hint("pass --postgres URL"));
-        }
-        None => {}
-    }
-    let all: Option<Vec<_>> =
-        (0..args.count).map(|offset| first.with_port_offset(offset)).collect();
-    all.ok_or_else(|| {
-        Fail::new(
-            Exit::Usage,
-            format_args!(
-                "{} consecutive ports starting at {} are out of range",
-                args.count,
-                first.port()
-            ),
-        )
-        .hint("choose a lower port with --listen")
-    })
+/// The location from which a service reads the cluster file, the CA certificate and the revocation
+/// list.
+#[derive(Clone, Copy, Debug)]
+pub enum PublicFiles {
+    /// Its own directory, so that it can move to its own host.
+    Own,
+    /// The cluster's directory, so that a program that runs all services updates each file once.
+    Shared,
 }
 
-/// Checks that no coordinator listens on the console's port.
-pub(super) fn check_console_port(port: Option<u16>, listens: &[HostPort]) -> Result<(), Fail> {
-    if listens.iter().any(|listen| Some(listen.port()) == port) {
-        return Err(Fail::new(Exit::Usage, "--console-port is the port of a coordinator")
-            .hint("choose another port, such as 8080"));
+impl PublicFiles {
+    const fn comment(self) -> &'static str {
+        match self {
+            Self::Own => {
+                "# This directory is self-contained; paths are relative to it. `quorate install` installs it as a service."
+            }
+            Self::Shared => {
+                "# Paths that start with ../ are shared by the cluster's services. On a separate host, the copies in this directory are used."
+            }
+        }
+    }
+
+    const fn cluster_line(self) -> &'static str {
+        match self {
+            Self::Own => "cluster = \"cluster.toml\"",
+            Self::Shared => "cluster = \"../cluster.toml\"",
+        }
+    }
+
+    fn tls_table(self) -> String {
+        let ca = match self {
+            Self::Own => "",
+            Self::Shared => "../ca/",
+        };
+        format!(
+            "[tls]\nca = \"{ca}ca.pem\"\ncrl = \"{ca}crl.pem\"\ncert = \"tls.pem\"\nkey = \"tls.key\"\n"
+        )
+    }
+}
+
+pub(crate) fn write_node_config(dir: &Path, index: u16, public: PublicFiles) -> Result<()> {
+    let text = format!(
+        "{}\nschema = 1\nindex = {index}\n{}\nstore = \"node.db\"\nlog = \"info\"\n\n\
+         [unlock]\nkind = \"key-file\"\npath = \"store.key\"\n\n{}",
+        public.comment(),
+        public.cluster_line(),
+        public.tls_table()
+    );
+    Ok(disk::write_new(&dir.join("node.toml"), text.as_bytes())?)
+}
+
+/// Writes a coordinator's configuration. One with a database URL is readable only by its owner.
+pub(crate) fn write_coordinator_config(
+    dir: &Path,
+    listen: &HostPort,
+    postgres: Option<&str>,
+    console_port: Option<u16>,
+    public: PublicFiles,
+) -> Result<()> {
+    let head = format!(
+        "{}\nschema = 1\n{}\nlisten = \"{listen}\"\nstore = \"coordinator.db\"\n",
+        public.comment(),
+        public.cluster_line()
+    );
+    let mut tail = format!("log = \"info\"\n\n{}", public.tls_table());
+    if let Some(port) = console_port {
+        tail.push_str(&format!("\n[http]\nlisten = \"127.0.0.1:{port}\"\ntls = \"none\"\n"));
+    }
+
+    let path = dir.join("coordinator.toml");
+    match postgres {
+        None => disk::write_new(&path, (head + &tail).as_bytes())?,
+        Some(url) => {
+            let text = Zeroizing::new(format!("{head}postgres = \"{url}\"\n{tail}"));
+            disk::write_secret(&path, text.as_bytes())?;
+        }
     }
     Ok(())
 }
 
 /// Checks a database URL. Errors never quote it, because it may contain a password.
-pub(crate) fn check_url(url: &str) -> Result<(), Fail> {
-    let wrong = |message: &str| Err(Fail::new(Exit::Usage, format_args!("--postgres {message}")));
-    let is_postgres = ["postgres://", "postgresql://"].iter().any(|scheme| url.starts_with(scheme));
-    if !is_postgres {
-        return wrong("does not begin with postgres://")
-            .map_err(|fail: Fail| fail.hint("use postgres://USER:PASSWORD@HOST/NAME"));
+pub(crate) fn check_postgres_url(url: &str) -> Result<()> {
+    if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
+        return Err(Error::usage("--postgres does not begin with postgres://")
+            .hint("use postgres://USER:PASSWORD@HOST/NAME"));
     }
     if url.len() > MAX_URL {
-        return wrong(&format!("is longer than {MAX_URL} bytes"));
+        return Err(Error::usage(format_args!("--postgres is longer than {MAX_URL} bytes")));
     }
     let is_plain = |byte: u8| byte.is_ascii_graphic() && byte != b'"' && byte != b'\\';
     if !url.bytes().all(is_plain) {
-        return wrong("contains a space, quote, backslash or non-ASCII character")
-            .map_err(|fail: Fail| fail.hint("percent-encode such characters"));
+        return Err(Error::usage(
+            "--postgres contains a space, quote, backslash or non-ASCII character",
+        )
+        .hint("percent-encode such characters"));
     }
-    quorate_coordinator::store::Postgres::check_url(url)
-        .or_else(|problem| wrong(&format!("is invalid: {problem}")))
-}
-
-/// Writes a coordinator's configuration. One with a database URL is readable only by its owner.
-pub(crate) fn write_config(
-    path: &Path,
-    listen: &HostPort,
-    postgres: Option<&str>,
-    console_port: Option<u16>,
-    public: PublicFiles,
-) -> Result<(), Fail> {
-    let (comment, cluster, tls) = public.lines();
-    let before = format!(
-        "{comment}schema = 1\n{cluster}listen = \"{listen}\"\nstore = \"coordinator.db\"\n"
-    );
-    let http = console_port
-        .map(|port| format!("\n[http]\nlisten = \"127.0.0.1:{port}\"\ntls = \"none\"\n"));
-    let after = format!("log = \"info\"\n\n{tls}{}", http.unwrap_or_default());
-    match postgres {
-        None => write(path, &format!("{before}{after}")),
-        Some(url) => {
-            let text = Zeroizing::new(format!("{before}postgres = \"{url}\"\n{after}"));
-            write_secret(path, text.as_bytes())
-        }
-    }
+    Postgres::check_url(url)
+        .map_err(|problem| Error::usage(format_args!("--postgres is invalid: {problem}")))
 }

@@ -5,14 +5,12 @@ pub(crate) mod allowance;
 mod amount;
 pub(crate) mod audit;
 mod backup;
-pub(crate) mod bench;
 pub(crate) mod books;
 mod cert;
 pub(crate) mod change;
 pub(crate) mod defence;
 pub(crate) mod deposit;
 pub(crate) mod device;
-mod drill;
 pub(crate) mod endpoints;
 mod headings;
 pub(crate) mod import_abi;
@@ -53,21 +51,19 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+pub use self::tree::{command, fitted_command};
 pub(crate) use self::{
     backup::{BackupCommand, BackupJoinArgs, BackupKeygenArgs, BackupSplitArgs},
-    cert::{
-        CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, CertStatusArgs, NewKey, Place,
-    },
-    drill::{DrillCommand, Loss},
+    cert::{CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, NewKey, Place},
+    init::ClusterInitArgs,
     message::MessageArgs,
     nonce_account::{
         BuiltArgs, NonceAccountArgs, NonceAccountCommand, NonceAccountShowArgs, NonceSeedArgs,
     },
     operator::{
-        ClusterCommand, CompletionArgs, CoordinatorCopyArgs, DemoArgs, EvidenceCommand,
-        KeyAddressArgs, KeyCommand, KeyCreateArgs, KeyImportArgs, KeyShowArgs, PolicyActivateArgs,
-        PolicyCommand, PolicyEvalArgs, PolicyExportArgs, PolicyImportArgs, PolicySignArgs,
-        ServiceCommand,
+        ClusterCommand, CompletionArgs, CoordinatorCopyArgs, EvidenceCommand, KeyAddressArgs,
+        KeyCommand, KeyCreateArgs, KeyImportArgs, KeyShowArgs, PolicyActivateArgs, PolicyCommand,
+        PolicyEvalArgs, PolicyExportArgs, PolicyImportArgs, PolicySignArgs, ServiceCommand,
     },
     order::{
         Dealing, KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs, KeyExportOpenArgs,
@@ -80,10 +76,6 @@ pub(crate) use self::{
         RequestListArgs, RequestStatusArgs, RequestSubmitArgs, SubmitArgs, SuspendArgs,
         UnfreezeArgs,
     },
-};
-pub use self::{
-    init::{ClusterInitArgs, CoordinatorsArgs},
-    tree::{command, fitted_command},
 };
 
 /// The global options.

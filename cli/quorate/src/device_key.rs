@@ -9,10 +9,6 @@ use quorate_policy::{
     initiator::{InitiatorKey, SignError},
     statement::{SignedStatement, Statement},
 };
-use quorate_tls::{
-    identity::Role,
-    pki::{Authority, Issued, Validity},
-};
 
 use crate::{
     context::Context,
@@ -29,10 +25,7 @@ pub(crate) fn forbid_core_files() -> Result<(), Fail> {
 /// Reads a key reference file. Returns `None` for any other file, including an unreadable one,
 /// which the caller reports when it reads it as a seed.
 pub(crate) fn read(path: &Path) -> Result<Option<KeyFile>, Fail> {
-    if path.is_file() && std::fs::File::open(path).is_ok() {
-        return Ok(KeyFile::read(path)?);
-    }
-    Ok(None)
+    Ok(quorate_founding::disk::read_device_key(path)?)
 }
 
 /// Opens the key in a seed file, or in the device that the file references.
@@ -101,21 +94,4 @@ fn sign_blocking(key: &dyn InitiatorKey, statement: &Statement) -> Result<Signed
     };
     let signed = std::thread::scope(|scope| scope.spawn(sign).join());
     signed.map_err(|_| Fail::failed("the signing thread panicked"))?
-}
-
-/// Issues a coordinator certificate for the device key that `text` references, or returns `None` if
-/// `text` is a plain key. Does not contact the device, which is on the coordinator's host and not
-/// on the CA's.
-pub(crate) fn certify(
-    authority: &Authority,
-    names: &[&str],
-    validity: Validity,
-    text: &str,
-) -> Result<Option<Issued>, Fail> {
-    let Some(file) = KeyFile::parse(text.as_bytes())? else {
-        return Ok(None);
-    };
-    let spki = file.public().spki();
-    let issued = authority.issue_for(Role::Coordinator, names, validity, (&spki, text));
-    issued.map(Some).map_err(Fail::failed)
 }

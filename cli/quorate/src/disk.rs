@@ -7,8 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_file_guard::disk::{folder_of, sync_folder_of};
 use quorate_node_cli::interrupt;
+use rustix::fs::{Mode, OFlags, fchmod, open, openat};
 
 use crate::fail::Fail;
 
@@ -30,16 +30,7 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
 
 /// Like [`replace`], with these permissions less the umask.
 pub(crate) fn replace_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Fail> {
-    let _whole = interrupt::defer()?;
-    let write = || {
-        let mode = std::fs::Permissions::from_mode(mode);
-        let mut file = tempfile::Builder::new().permissions(mode).tempfile_in(folder_of(path))?;
-        file.write_all(bytes)?;
-        file.as_file().sync_all()?;
-        file.persist(path).map_err(|error| error.error)?;
-        sync_folder_of(path)
-    };
-    write().map_err(|e| Fail::write(path, &e))
+    Ok(quorate_founding::disk::replace_with_mode(path, bytes, mode)?)
 }
 
 /// Writes a new world-readable file for a service, regardless of the umask. Creates its directory
@@ -48,8 +39,7 @@ pub(crate) fn replace_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<
 /// # Errors
 /// The file exists or cannot be written, or its directory is a link.
 pub(crate) fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
-    use rustix::fs::{Mode, OFlags, fchmod, open, openat};
-    let _whole = interrupt::defer()?;
+    let _deferral = interrupt::defer()?;
     // `components` drops a trailing slash, with which a link would be followed.
     let folder: PathBuf = path.with_file_name("").components().collect();
 
@@ -76,5 +66,5 @@ pub(crate) fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
         folder.sync_all()
     };
 
-    write().map_err(|e| Fail::write(path, &e))
+    write().map_err(|error| Fail::write(path, &error))
 }

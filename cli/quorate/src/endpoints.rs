@@ -18,23 +18,29 @@ pub(crate) fn open(args: &EndpointArgs, chains: &BTreeSet<Chain>) -> Result<Chai
         return Err(fail.hint("pass --rpc URL, or --endpoints with the relayer's configuration"));
     }
     if let Some(path) = &args.endpoints {
-        let access = ConfigFile::trusted(path).and_then(|it| it.strict(ChainAccess::examine_text));
-        return access.map_err(Fail::from);
+        return Ok(ConfigFile::trusted(path)?.strict(ChainAccess::examine_text)?);
     }
-    let only = chains.first().copied().filter(|_| chains.len() == 1);
+    let urls = args.urls.iter().map(|text| read_url(text, chains));
+    ChainAccess::from_urls(&urls.collect::<Result<Vec<_>, _>>()?).map_err(failure)
+}
+
+/// Reads `CHAIN=URL`, or just a URL if only one chain is needed.
+fn read_url(text: &str, chains: &BTreeSet<Chain>) -> Result<(Chain, String), Fail> {
+    if let Some((name, url)) = text.split_once('=')
+        && let Ok(chain) = Chain::parse(name)
+    {
+        return Ok((chain, url.to_owned()));
+    }
+    if let Some(only) = chains.first()
+        && chains.len() == 1
+    {
+        return Ok((*only, text.to_owned()));
+    }
+
     // The message must not quote the URL, which may hold an API key.
-    let read = |text: &String| {
-        let named =
-            text.split_once('=').and_then(|(name, url)| Some((Chain::parse(name).ok()?, url)));
-        let (chain, url) = named.or_else(|| Some((only?, text.as_str()))).ok_or_else(|| {
-            let names: Vec<String> = chains.iter().map(Chain::to_string).collect();
-            Fail::new(Exit::Usage, "an --rpc names no chain")
-                .hint(format_args!("write --rpc CHAIN=URL, with one of: {}", names.join(", ")))
-        })?;
-        Ok((chain, url.to_owned()))
-    };
-    let urls: Vec<_> = args.urls.iter().map(read).collect::<Result<_, Fail>>()?;
-    ChainAccess::from_urls(&urls).map_err(failure)
+    let names: Vec<String> = chains.iter().map(Chain::to_string).collect();
+    Err(Fail::new(Exit::Usage, "an --rpc names no chain")
+        .hint(format_args!("write --rpc CHAIN=URL, with one of: {}", names.join(", "))))
 }
 
 pub(crate) fn failure(error: ChainError) -> Fail {

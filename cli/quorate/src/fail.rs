@@ -2,7 +2,8 @@
 
 use std::{fmt, io, path::Path};
 
-use quorate_client::{Ask, Error, Fix, Retry};
+use quorate_client::{Ask, Error, Fix};
+use quorate_demo::DemoError;
 use quorate_keystore::DeviceError;
 pub use quorate_node_cli::fail::Exit;
 use quorate_node_cli::{backup::Problem, fail as node};
@@ -78,6 +79,21 @@ impl From<Fail> for node::Fail {
     }
 }
 
+impl From<quorate_founding::Error> for Fail {
+    fn from(error: quorate_founding::Error) -> Self {
+        node::Fail::from(error).into()
+    }
+}
+
+impl From<DemoError> for Fail {
+    fn from(error: DemoError) -> Self {
+        match error {
+            DemoError::Client(error) => (*error).into(),
+            DemoError::Other(fail) => fail.into(),
+        }
+    }
+}
+
 impl From<Problem> for Fail {
     fn from(problem: Problem) -> Self {
         node::Fail::from(problem).into()
@@ -111,9 +127,7 @@ impl From<Error> for Fail {
             Error::Fix(Fix::Ended { .. }) => Exit::Ended,
             Error::Fix(Fix::NotAuthorised { .. }) => Exit::NotAuthorised,
             Error::Fix(_) => Exit::Invalid,
-            Error::Retry(Retry::Deadline { .. } | Retry::Unavailable { .. } | _) => {
-                Exit::Unavailable
-            }
+            Error::Retry(_) => Exit::Unavailable,
             Error::Stop(_) => Exit::Security,
             _ => Exit::Failed,
         };
@@ -142,7 +156,7 @@ mod tests {
     #[test]
     fn the_documented_table_lists_every_exit_code() {
         let table = include_str!("../help/exit-codes.md");
-        let rows = table.lines().filter(|l| l.starts_with("| ")).count();
+        let rows = table.lines().filter(|line| line.starts_with("| ")).count();
         assert_eq!(rows, Exit::ALL.len() + 1, "header and one row per code");
         for exit in Exit::ALL {
             let row = format!("| {} | `{}` |", exit.code(), exit.word());

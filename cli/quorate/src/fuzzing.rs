@@ -1,13 +1,12 @@
 //! Private decoders, for the fuzz targets. They may change in any release.
 
-mod enrollment;
 mod files;
 mod sshsig;
 mod tables;
 
 use clap::{Args, Command};
 
-pub use self::{enrollment::*, files::*, sshsig::*, tables::*};
+pub use self::{files::*, sshsig::*, tables::*};
 pub use crate::{receipt::fuzzing::*, verbs::fuzzing::*};
 
 /// Parses the words that follow a subcommand's name.

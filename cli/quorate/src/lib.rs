@@ -4,15 +4,12 @@
 //! |---|---|
 //! | [`args`] | the command tree |
 //! | [`fail`] | failures and exit codes |
-//! | [`layout`], [`init`] | a cluster's files and their creation |
-//! | [`local`] | a cluster of child processes |
-//! | [`sample`] | sample policy documents |
 //! | [`people`] | key files, statements and `ssh-keygen` |
-//! | [`demo`] | the demo |
 //!
 //! The library is public only for the binary, the tests and the fuzz targets, and may change in any
 //! release. The code that runs a node and opens its store is in `quorate-node-cli`, which also
-//! builds the `quorate-node` binary.
+//! builds the `quorate-node` binary. Founding and certificates are in `quorate-founding`; the demo,
+//! the local cluster and the benchmark are in `quorate-demo`.
 //!
 //! # Where to find a rule
 //!
@@ -21,8 +18,6 @@
 //! | adding a subcommand or flag | `args/`; the `run` function of its group in `verbs/` |
 //! | the headings in the help | `args/headings.rs` |
 //! | completing a command line from a profile | `profile/apply.rs` |
-//! | founding: request files; signing a request | `enrollment/`; `verbs/cert/sign.rs` |
-//! | founding: checks before a party accepts | `verbs/setup/accept.rs` |
 //! | everyday policy changes | `verbs/policy/change/` |
 //! | showing a change before it is signed | `verbs/policy/review.rs` |
 //! | drafting rules from an ABI | `verbs/policy/change/import_abi/` |
@@ -35,29 +30,21 @@
 #![forbid(unsafe_code)]
 
 pub mod args;
-mod bench;
 mod bounded;
 mod ccss;
 mod certificate_metrics;
 mod committee;
 mod configuration;
 mod context;
-pub mod demo;
 mod device_key;
 mod disk;
-mod drill;
 mod endpoints;
-mod enrollment;
 pub mod fail;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
-mod host_port;
 mod incident;
-pub mod init;
-pub mod layout;
 mod lifetime;
-pub mod local;
 mod node_inbox;
 mod offline;
 mod output;
@@ -69,12 +56,10 @@ mod profile;
 mod receipt;
 mod recipient;
 mod recipient_warnings;
-pub mod sample;
 mod service_files;
 mod ssh_key;
 mod sshsig;
 mod terminal;
-pub mod transactions;
 mod verbs;
 
 use std::process::ExitCode;

@@ -2,12 +2,11 @@
 
 use std::{
     io::{self, IsTerminal},
-    path::Path,
     time::Duration,
 };
 
 use indicatif::{ProgressBar, ProgressStyle};
-pub(crate) use quorate_node_cli::output::{Output, Reply, printable};
+pub(crate) use quorate_node_cli::output::{Output, Reply, printable, shell_word};
 
 /// A progress indicator that is cleared when dropped.
 #[derive(Debug)]
@@ -60,17 +59,6 @@ impl Drop for Progress {
         if let Some(bar) = &self.0 {
             bar.finish_and_clear();
         }
-    }
-}
-
-/// Quotes a path for a shell command.
-pub(crate) fn shell_word(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    let is_safe = |c: char| c.is_ascii_alphanumeric() || "_-./:@+".contains(c);
-    if text.chars().all(is_safe) {
-        text.into_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }
 

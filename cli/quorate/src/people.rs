@@ -1,19 +1,18 @@
 //! Key files, statements, and signatures by `ssh-keygen`.
 
-use std::{fs::File, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
+use std::path::Path;
 
 use ed25519_dalek::SigningKey;
-use quorate_io::{bounded::read_open, text::to_utf8};
-use quorate_node_cli::{clock::now_ms, interrupt};
 use quorate_policy::statement::{Signature, SignedStatement, Statement, StatementHeader};
-use zeroize::Zeroizing;
 
 use crate::{
-    args::PersonArgs, bounded, context::Context, device_key::StatementKey, disk, fail::Fail,
+    args::PersonArgs,
+    bounded,
+    context::Context,
+    device_key::StatementKey,
+    disk,
+    fail::{Exit, Fail},
 };
-
-/// The validity period of a statement.
-pub(crate) const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
 /// Generates an Ed25519 key.
 ///
@@ -44,27 +43,7 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
 /// # Errors
 /// The file is unreadable, accessible to other users, or not a seed file.
 pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
-    interrupt::check()?;
-    let unreadable = |error| Fail::read(path, &error);
-    let file = File::open(path).map_err(unreadable)?;
-    let mode = file.metadata().map_err(unreadable)?.permissions().mode();
-    // Kubernetes mounts a secret readable by the pod's group.
-    let owner = quorate_host::secrets::SecretOwner::RootOrSelf;
-    if mode & 0o077 != 0 && quorate_host::secrets::check_secret(path, owner).is_err() {
-        return Err(Fail::invalid(format_args!(
-            "{} can be read by others (mode {:03o})",
-            path.display(),
-            mode & 0o777
-        ))
-        .hint(format_args!("chmod 600 {}", path.display())));
-    }
-    let text = Zeroizing::new(to_utf8(read_open(&file, bounded::KEY_FILE).map_err(unreadable)?));
-    let mut seed = Zeroizing::new([0_u8; 32]);
-    hex::decode_to_slice(text.trim_ascii(), &mut seed[..]).map_err(|_| {
-        Fail::invalid(format_args!("{} does not contain an ed25519 seed", path.display()))
-            .hint("a seed file is 64 hexadecimal digits and a line feed")
-    })?;
-    Ok(SigningKey::from_bytes(&seed))
+    Ok(quorate_founding::people::read_key(path)?)
 }
 
 /// Creates the fields that all statements share, with the current time and a fresh nonce.
@@ -72,19 +51,7 @@ pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
 /// # Errors
 /// The random number generator or the clock failed.
 pub fn common(cluster: &str, person: &str, credential: &str) -> Result<StatementHeader, Fail> {
-    let mut nonce = [0_u8; 16];
-    getrandom::fill(&mut nonce)
-        .map_err(|e| Fail::failed(format_args!("system random number generator failed: {e}")))?;
-    let issued_ms = now_ms()?;
-    let lifetime = u64::try_from(LIFETIME.as_millis()).unwrap_or(u64::MAX);
-    Ok(StatementHeader {
-        cluster: cluster.to_owned(),
-        person: person.to_owned(),
-        credential: credential.to_owned(),
-        nonce,
-        issued_ms,
-        expires_ms: issued_ms.saturating_add(lifetime),
-    })
+    Ok(quorate_founding::people::statement_header(cluster, person, credential)?)
 }
 
 /// The outcome of [`sign`].
@@ -125,7 +92,7 @@ pub(crate) fn sign(
             check(signed.statement())?;
             Ok(Signing::Done(Box::new(signed)))
         }
-        _ => Err(Fail::new(crate::fail::Exit::Usage, "no signing key given")
+        _ => Err(Fail::new(Exit::Usage, "no signing key given")
             .hint("run `quorate login`, or pass --signing-key FILE or --ssh-body FILE")),
     }
 }
@@ -139,7 +106,7 @@ fn read_ssh_signed(
     let pem = bounded::read_text(signature, bounded::STATEMENT_FILE)?;
     let text = bounded::read(body, bounded::STATEMENT_FILE)?;
     let signed = SignedStatement::new(text, Signature::Ssh(pem))
-        .map_err(|e| Fail::invalid(format_args!("{}: {e}", body.display())))?;
+        .map_err(|error| Fail::invalid(format_args!("{}: {error}", body.display())))?;
     if signed.person() != args.person || signed.credential() != args.credential {
         return Err(Fail::invalid(format_args!(
             "{} is for {} with credential {}",
@@ -169,7 +136,9 @@ pub(crate) fn write_statement(path: &Path, signed: &SignedStatement) -> Result<&
         disk::write_new(path, &signed.encode())?;
         return Ok("wrote");
     };
-    let (old, new) = (earlier.statement(), signed.statement());
+
+    let old = earlier.statement();
+    let new = signed.statement();
     let same_person =
         earlier.person() == signed.person() && old.common().cluster == new.common().cluster;
     if !same_person || !same_subject(old, new) {
@@ -209,11 +178,13 @@ fn same_subject(old: &Statement, new: &Statement) -> bool {
 /// The file cannot be read or holds something else.
 pub fn read_statement(path: &Path) -> Result<SignedStatement, Fail> {
     SignedStatement::decode(&bounded::read(path, bounded::STATEMENT_FILE)?)
-        .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))
+        .map_err(|error| Fail::invalid(format_args!("{}: {error}", path.display())))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     #[test]

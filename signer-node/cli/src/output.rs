@@ -1,6 +1,9 @@
 //! Terminal output: one reply on standard output; progress, notes and errors on standard error.
 
-use std::io::{self, Write};
+use std::{
+    io::{self, Write},
+    path::Path,
+};
 
 use quorate_audit::export;
 use serde_json::{Value, json};
@@ -144,6 +147,18 @@ impl Output {
                 self.must_see(&format!("    | {row}"));
             }
         }
+    }
+}
+
+/// Quotes a path for a shell command.
+#[must_use]
+pub fn shell_word(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "_-./:@+".contains(c);
+    if text.chars().all(is_safe) {
+        text.into_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }
 

@@ -7,8 +7,8 @@ use std::{
     process::Command,
 };
 
-use cli::sample::INITIATOR;
 use quorate_client::books::RowKind;
+use quorate_founding::sample::INITIATOR;
 use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 

@@ -9,8 +9,9 @@ mod replaced_blocks;
 use std::{collections::BTreeMap, time::Duration};
 
 use alloy_primitives::{U256, keccak256};
-use cli::{sample::INITIATOR, transactions::erc20_transfer};
 use quorate_client::{RequestId, Transfer, TransferState, books::RowKind};
+use quorate_demo::transactions::erc20_transfer;
+use quorate_founding::sample::INITIATOR;
 use serde_json::{Value, json};
 
 use super::{

@@ -1,7 +1,7 @@
 //! The books on the model of Tron, behind TronGrid's rate limit and through a suspension.
 
-use cli::sample::INITIATOR;
 use quorate_client::{Transfer, TransferState, books::RowKind};
+use quorate_founding::sample::INITIATOR;
 use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 

@@ -2,9 +2,9 @@
 
 use std::{path::Path, time::Instant};
 
-use cli::{demo::chain::ChainCluster, local::anvil::find_anvil};
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Transfer, TransferState, TransferStatus};
+use quorate_demo::{demo::chain::ChainCluster, local::anvil::find_anvil};
 use quorate_testkit::{size::quick_or_full, skip, wait::Deadline};
 use tokio::task::JoinSet;
 

@@ -13,7 +13,7 @@ use std::{
     process::{Child, Command, Output, Stdio},
 };
 
-use cli::transactions::{TRANSFER_GAS, ethereum};
+use quorate_demo::transactions::{TRANSFER_GAS, ethereum};
 use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 

@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cli::local::free_address;
+use quorate_demo::local::free_address;
 use quorate_policy::cluster::ClusterFile;
 use quorate_testkit::archives;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, KeyUsagePurpose};

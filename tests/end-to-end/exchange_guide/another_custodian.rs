@@ -3,7 +3,7 @@
 
 use std::{fs, path::Path};
 
-use cli::local::anvil::find_anvil;
+use quorate_demo::local::anvil::find_anvil;
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 

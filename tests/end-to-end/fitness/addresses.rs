@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cli::sample::SampleWallet;
+use quorate_founding::sample::SampleWallet;
 use quorate_proto::v1::{ListWalletsQuery, PolicyInfo, quorate_client::QuorateClient};
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@
 
 use std::{fs, path::Path};
 
-use cli::local::anvil::{Anvil, find_anvil};
+use quorate_demo::local::anvil::{Anvil, find_anvil};
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;

@@ -5,7 +5,7 @@ use std::{
     process::{Command, Output},
 };
 
-use cli::local::free_address;
+use quorate_demo::local::free_address;
 use quorate_testkit::skip;
 
 /// Debian's folder of PostgreSQL versions.

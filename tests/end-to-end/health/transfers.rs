@@ -1,7 +1,7 @@
 //! The health of a cluster that pays transfers.
 
-use cli::{demo::chain::ChainCluster, local::anvil::find_anvil};
 use quorate_client::{RequestId, TransferState};
+use quorate_demo::{demo::chain::ChainCluster, local::anvil::find_anvil};
 use quorate_testkit::{edit::EditText as _, skip};
 use serde_json::json;
 use tempfile::TempDir;

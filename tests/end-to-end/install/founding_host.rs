@@ -41,7 +41,7 @@ impl Host {
     /// Creates the CA and the requests of two hosts.
     fn with_requests() -> Self {
         let host = Self::empty();
-        let address = cli::local::free_address().expect("a port");
+        let address = quorate_demo::local::free_address().expect("a port");
         ok(&host.run("setup ca --dir authority --cluster-id c-1"));
         ok(&host.run(&format!(
             "setup host --cluster-id c-1 --node north --coordinator main --address {address} {RELAYER}"

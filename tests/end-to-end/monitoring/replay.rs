@@ -6,7 +6,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use cli::local::{MetricsPorts, scrape};
+use quorate_demo::local::{MetricsPorts, scrape};
 use serde_json::json;
 
 use super::repository;

@@ -1,7 +1,7 @@
 //! The chain behind the proxies, with one token.
 
 use alloy_primitives::Address;
-use cli::{local::anvil::Anvil, transactions::erc20_transfer};
+use quorate_demo::{local::anvil::Anvil, transactions::erc20_transfer};
 use quorate_policy::chain::Chain;
 use serde_json::{Value, json};
 

@@ -8,16 +8,16 @@ use bitcoin::{
     bip32::{ChildNumber, Xpriv},
     secp256k1::{Message, Secp256k1, SecretKey},
 };
-use cli::{
-    local::{LocalCluster, relayer::LocalRelayer},
-    people,
-    sample::INITIATOR,
-    transactions::{TOKEN_GAS, ethereum},
-};
+use cli::people;
 use ed25519_dalek::SigningKey;
 use quorate_client::{
     Client, DepositAddresses, Order, PublicKey, RequestId, Transfer, TransferStatus,
 };
+use quorate_demo::{
+    local::{LocalCluster, relayer::LocalRelayer},
+    transactions::{TOKEN_GAS, ethereum},
+};
+use quorate_founding::sample::INITIATOR;
 use quorate_policy::{chain::Chain, transaction::assemble};
 use serde_json::{Value, json};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cli::sample::INITIATOR;
 use quorate_client::{RequestId, Transfer, TransferState, transfer::TransferQuery};
+use quorate_founding::sample::INITIATOR;
 use serde_json::Value;
 use tokio::task::JoinSet;
 

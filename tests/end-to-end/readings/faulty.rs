@@ -3,9 +3,11 @@
 
 use std::{process::Command, sync::Arc};
 
-use cli::{local::LocalCluster, people, sample};
+use cli::people;
 use quorate_client::connect::Options;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
+use quorate_demo::local::LocalCluster;
+use quorate_founding::sample;
 use quorate_policy::{
     context::SummaryVersion,
     document::PolicyHash,

@@ -4,13 +4,14 @@
 use std::{fmt::Write as _, fs, path::Path};
 
 use bitcoin::{Amount, Psbt, TxOut};
-use cli::{
+use cli::people;
+use quorate_client::Order;
+use quorate_demo::{
     demo::chain::ChainCluster,
     local::LocalCluster,
-    people, sample,
     transactions::{Withdrawal, ethereum},
 };
-use quorate_client::Order;
+use quorate_founding::sample;
 use quorate_policy::{
     chain::{Address, BitcoinAddress, BitcoinScript, Network, token_accounts},
     document::{Document, PolicyHash},

@@ -9,8 +9,8 @@ use base64::{
     Engine as _,
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
-use cli::sample::{CREDENTIAL, SamplePerson};
 use ed25519_dalek::{Signer as _, SigningKey};
+use quorate_founding::sample::{CREDENTIAL, SamplePerson};
 use quorate_policy::{
     credential::CredentialKey,
     passkey::{Assertion, Passkey, SoftwareAuthenticator},

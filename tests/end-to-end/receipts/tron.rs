@@ -1,9 +1,7 @@
 //! Payments on Tron: signed by the cluster, summarised for approvers, and verified from receipts.
 
-use cli::{
-    local::Key,
-    sample::{SampleAsset, SampleWallet},
-};
+use quorate_demo::local::Key;
+use quorate_founding::sample::{SampleAsset, SampleWallet};
 use serde_json::Value;
 
 use super::ReceiptFixture;

@@ -9,8 +9,8 @@ use bitcoin::{
     consensus::encode::{deserialize_hex, serialize_hex},
     opcodes::all::OP_PUSHNUM_1,
 };
-use cli::local::relayer::LocalRelayer;
 use quorate_client::{TransferState, TransferStatus};
+use quorate_demo::local::relayer::LocalRelayer;
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@
 mod bitcoin;
 mod solana;
 
-use cli::local::{LocalCluster, relayer::LocalRelayer};
+use quorate_demo::local::{LocalCluster, relayer::LocalRelayer};
 
 use super::{Backend, TestWallet};
 use crate::watched::Watched;

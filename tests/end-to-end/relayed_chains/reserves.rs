@@ -9,11 +9,9 @@ use std::{
 };
 
 use bitcoin::{Address, address::NetworkUnchecked};
-use cli::{
-    local::{LocalCluster, anvil::Anvil},
-    sample,
-};
 use quorate_client::TransferState;
+use quorate_demo::local::{LocalCluster, anvil::Anvil};
+use quorate_founding::sample;
 use quorate_testkit::{edit::EditText as _, files::write_private};
 use serde_json::{Value, json};
 

@@ -12,7 +12,7 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use cli::local::free_address;
+use quorate_demo::local::free_address;
 use quorate_testkit::{files::write_private, skip, wait::eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -10,12 +10,10 @@ use bitcoin::{
     sighash::{EcdsaSighashType, SighashCache},
     transaction::Version,
 };
-use cli::{
-    local::{LocalCluster, relayer::LocalRelayer},
-    sample,
-};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Ask, Error, Order, TransferState};
+use quorate_demo::local::{LocalCluster, relayer::LocalRelayer};
+use quorate_founding::sample;
 use quorate_policy::{chain::Address, solana};
 use serde_json::{Value, json};
 

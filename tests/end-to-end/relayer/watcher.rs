@@ -6,12 +6,12 @@ use std::{fs, path::Path};
 
 use alloy_primitives::keccak256;
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
-use cli::{
+use quorate_client::{Error, Order, TransferState};
+use quorate_demo::{
     demo::chain::ChainCluster,
-    sample::INITIATOR,
     transactions::{TRANSFER_GAS, erc20_approve_all, erc20_transfer, ethereum},
 };
-use quorate_client::{Error, Order, TransferState};
+use quorate_founding::sample::INITIATOR;
 use quorate_policy::{
     chain::{Address, Chain},
     transaction::assemble,
@@ -82,7 +82,7 @@ impl Fixture {
                  match = {{ wallet = \"old\", to = \"any\", initiator = \"{INITIATOR}\" }}\n\
                  [[rule]]\nid = \"old-large\"\neffect = \"allow\"\nrequire = [{{ group = \"{}\", min = 2 }}]\n\
                  match = {{ wallet = \"old\", to = \"any\", asset = \"native\", amount_over = \"1 ETH\" }}\n",
-                cli::sample::GROUP
+                quorate_founding::sample::GROUP
             );
         install_second_policy(&chain.cluster, |policy| policy + &additions).await;
         let old = chain.client.wallet("old").await.expect("the wallet").address;

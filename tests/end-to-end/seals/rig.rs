@@ -7,7 +7,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use cli::local::LocalCluster;
+use quorate_demo::local::LocalCluster;
 use quorate_testkit::skip;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;

@@ -245,7 +245,7 @@ async fn softhsm_is_killed_and_restarted_under_load() {
         stopped = world.cluster.check();
         stopped.is_err()
     });
-    let message = stopped.expect_err("it has stopped").message;
+    let message = stopped.expect_err("it has stopped").to_string();
     assert!(message.contains("exit status: 1") && message.contains("node-3"), "{message}");
     for what in [r#""cause":"timeout""#, "node stopped", "as seal.stop_after says"] {
         assert_eq!(said(3, what), 1, "{what}");

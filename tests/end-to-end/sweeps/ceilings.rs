@@ -1,7 +1,8 @@
 //! A sweeper keeps a hot wallet below its ceiling.
 
-use cli::{demo::chain::ChainCluster, people};
+use cli::people;
 use quorate_client::{TransferState, TransferStatus};
+use quorate_demo::demo::chain::ChainCluster;
 use quorate_policy::chain::Address;
 use quorate_testkit::edit::EditText as _;
 use serde_json::json;

@@ -1,8 +1,8 @@
 //! Sweeps on anvil.
 
 use alloy_primitives::keccak256;
-use cli::sample::INITIATOR;
 use quorate_client::{Transfer, TransferState};
+use quorate_founding::sample::INITIATOR;
 use serde_json::{Value, json};
 
 use super::{Fixture, WalletSpec, number};

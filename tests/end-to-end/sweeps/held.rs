@@ -1,8 +1,8 @@
 //! The events that hold an address's sweep on anvil, and those that must not.
 
 use alloy_primitives::Address;
-use cli::transactions::erc20_transfer;
 use quorate_client::books::RowKind;
+use quorate_demo::transactions::erc20_transfer;
 use serde_json::{Value, json};
 
 use super::{

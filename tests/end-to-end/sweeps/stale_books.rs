@@ -1,7 +1,8 @@
 //! Sweeps while the books lack a final transfer.
 
-use cli::{people::read_key, sample::INITIATOR};
+use cli::people::read_key;
 use quorate_client::{Transfer, TransferState};
+use quorate_founding::sample::INITIATOR;
 use serde_json::json;
 
 use super::{

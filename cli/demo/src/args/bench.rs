@@ -13,7 +13,7 @@ const TEMPORARY: [&str; 3] = ["local", "http", "transfers"];
 
 /// `quorate cluster bench`.
 #[derive(Debug, Args)]
-pub(crate) struct BenchArgs {
+pub struct BenchArgs {
     /// Start a temporary three-node cluster for the benchmark
     #[arg(long, conflicts_with_all = REMOTE)]
     pub(crate) local: bool,
@@ -37,16 +37,16 @@ pub(crate) struct BenchArgs {
     pub(crate) seconds: u64,
     /// The wallet to sign with, on a running cluster
     #[arg(long, required_unless_present_any = TEMPORARY)]
-    pub(crate) wallet: Option<String>,
+    pub wallet: Option<String>,
     /// The initiator's id in the policy
     #[arg(long, required_unless_present_any = TEMPORARY)]
-    pub(crate) initiator: Option<String>,
+    pub initiator: Option<String>,
     /// The initiator's Ed25519 seed file
     #[arg(long, value_name = "FILE", required_unless_present_any = TEMPORARY)]
-    pub(crate) initiator_key: Option<PathBuf>,
+    pub initiator_key: Option<PathBuf>,
     /// The destination of the transfers, each of one base unit
     #[arg(long, value_name = "ADDRESS", required_unless_present_any = TEMPORARY)]
-    pub(crate) to: Option<String>,
+    pub to: Option<String>,
     /// Submit over the HTTP API, with TLS and a client certificate, instead of gRPC; implies
     /// --local
     #[arg(long, conflicts_with_all = REMOTE, conflicts_with = "refresh")]
@@ -72,7 +72,8 @@ pub(crate) struct BenchArgs {
 
 impl BenchArgs {
     /// Returns whether the benchmark starts a temporary cluster.
-    pub(crate) const fn is_local(&self) -> bool {
+    #[must_use]
+    pub const fn is_local(&self) -> bool {
         self.local || self.http || self.transfers
     }
 }

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand, ValueEnum};
 
 /// `quorate cluster drill`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum DrillCommand {
+pub enum DrillCommand {
     /// Simulate a loss, recover from it, and report the duration of each step
     #[command(
         after_help = "Examples:\n  quorate cluster drill run node-loss\n  quorate cluster drill run total-loss --json\n  quorate cluster drill run coordinator-loss"
@@ -28,7 +28,7 @@ pub(crate) enum Loss {
 
 /// `quorate cluster drill run`.
 #[derive(Debug, Args)]
-pub(crate) struct DrillRunArgs {
+pub struct DrillRunArgs {
     /// The loss to simulate
     #[arg(value_enum)]
     pub(crate) loss: Loss,

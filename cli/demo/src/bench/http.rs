@@ -1,17 +1,17 @@
 //! `quorate cluster bench --http`: sends the payments over the HTTP API, with TLS and one connection per
 //! concurrent request.
 
-use parking_lot::{Mutex, MutexGuard};
 use std::{collections::HashMap, fmt::Display, net::SocketAddr, sync::Arc};
 
 use ed25519_dalek::SigningKey;
+use futures_util::future::try_join_all;
 use http_body_util::BodyExt as _;
-use hyper::{
-    Request,
-    client::conn::http1::{self, SendRequest},
-    header,
+use hyper::{Request, StatusCode, header, http::request::Builder};
+use hyper_rustls::{FixedServerNameResolver, HttpsConnector};
+use hyper_util::{
+    client::legacy::{Client, connect::HttpConnector},
+    rt::TokioExecutor,
 };
-use hyper_util::rt::TokioIo;
 use prost::bytes::Bytes;
 use quorate_client::{Options, Prepared, Status};
 use quorate_coordinator::state::State;
@@ -26,15 +26,14 @@ use quorate_tls::{
     identity::{RoleKind, SpkiPin},
     reload::Reloader,
 };
-use rustls::{ClientConfig, pki_types::ServerName};
+use rustls::pki_types::ServerName;
 use serde::Deserialize;
 use serde_json::json;
-use tokio::{net::TcpStream, time::timeout};
-use tokio_rustls::TlsConnector;
+use tokio::time::timeout;
 
 use super::REQUEST_TIMEOUT;
 use crate::{
-    fail::Fail,
+    DemoError, Result,
     local::{LocalCluster, free_address},
 };
 
@@ -43,27 +42,28 @@ use crate::{
 pub(super) struct Http {
     address: SocketAddr,
     host: String,
-    tls: Arc<ClientConfig>,
     /// Whether calls authenticate with tokens instead of a client certificate.
     tokens: bool,
-    idle: Mutex<Vec<SendRequest<String>>>,
+    client: Client<HttpsConnector<HttpConnector>, String>,
 }
 
-fn failed(error: impl Display) -> Fail {
-    Fail::failed(format_args!("over http: {error}"))
+fn failed(error: impl Display) -> DemoError {
+    DemoError::failed(format_args!("over http: {error}"))
 }
 
 impl Http {
     /// Adds an HTTP listener, using the coordinator's certificate, to a cluster that has not
     /// started.
-    pub(super) fn configure(cluster: &LocalCluster, tokens: bool) -> Result<Self, Fail> {
+    pub(super) fn configure(cluster: &LocalCluster, tokens: bool) -> Result<Self> {
         let file = &cluster.made().cluster;
-        let (address, host) = (free_address()?, file.coordinator.server_name.clone());
+        let address = free_address()?;
+        let host = file.coordinator.server_name.clone();
         cluster.configure_coordinator(&format!(
             "[http]\nlisten = \"{address}\"\norigin = \"https://{host}\"\nconnections = 2048\nclient_timeout = \"10m\"\n\
              tls = \"files\"\ncert = \"tls.pem\"\nkey = \"tls.key\"\nclient_certificates = {}\n",
             !tokens
         ))?;
+
         let files = Options::beside(&cluster.layout().cluster(), "client").tls;
         let files = Reloader::load(files, file.cluster_id.clone(), &[RoleKind::Client], now())
             .map_err(failed)?;
@@ -71,7 +71,16 @@ impl Http {
         let verifier = files.trust().server_verifier(&file.cluster_id, &pins).map_err(failed)?;
         let mut tls = client_config(files.credential(), verifier).map_err(failed)?;
         Arc::make_mut(&mut tls).alpn_protocols.clear();
-        Ok(Self { address, host, tls, tokens, idle: Mutex::default() })
+
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        // The name in the coordinator's certificate does not resolve.
+        let name =
+            FixedServerNameResolver::new(ServerName::try_from(host.clone()).map_err(failed)?);
+        let connector = HttpsConnector::new(tcp, tls, true, Arc::new(name));
+        let client = Client::builder(TokioExecutor::new()).pool_idle_timeout(None).build(connector);
+        Ok(Self { address, host, tokens, client })
     }
 
     /// Returns the transport name for the report.
@@ -80,41 +89,28 @@ impl Http {
     }
 
     /// Opens connections before the measurement starts, as the gRPC client does.
-    pub(super) async fn open(&self, connections: u32) -> Result<(), Fail> {
-        for _ in 0..connections {
-            let connection = self.connect().await?;
-            self.idle().push(connection);
-        }
-        Ok(())
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<SendRequest<String>>> {
-        self.idle.lock()
-    }
-
-    async fn connect(&self) -> Result<SendRequest<String>, Fail> {
-        let tcp = TcpStream::connect(self.address).await.map_err(failed)?;
-        tcp.set_nodelay(true).map_err(failed)?;
-        let name = ServerName::try_from(self.host.clone()).map_err(failed)?;
-        let tls =
-            TlsConnector::from(Arc::clone(&self.tls)).connect(name, tcp).await.map_err(failed)?;
-        let (sender, connection) = http1::handshake(TokioIo::new(tls)).await.map_err(failed)?;
-        tokio::spawn(connection);
-        Ok(sender)
+    pub(super) async fn open(&self, connections: u32) -> Result<()> {
+        // The pool connects once for each request that finds no idle connection.
+        let requests = (0..connections)
+            .map(|_| self.exchange(self.request("GET", "/v1/openapi.json"), String::new()));
+        try_join_all(requests).await.map(drop)
     }
 
     /// Submits a request and waits for its release. Only the ID of the result is verified here.
-    pub(super) async fn pay(&self, prepared: &Prepared, key: &SigningKey) -> Result<Status, Fail> {
+    pub(super) async fn pay(&self, prepared: &Prepared, key: &SigningKey) -> Result<Status> {
         let signed = SignedIntent::decode(prepared.as_bytes()).map_err(failed)?;
-        let (intent, id) = (signed.intent(), prepared.id());
+        let intent = signed.intent();
+        let id = prepared.id();
         let call = |method, target| Call { cluster_id: &intent.cluster_id, method, target };
         let signer = (intent.initiator.as_str(), key);
+
         let mut answer =
             self.send(call("POST", "/v1/requests"), submission(&signed), signer).await?;
         let target = format!("/v1/requests/{id}?wait_ms=25000");
         if answer.signed_tx.is_none() {
             answer = self.send(call("GET", &target), String::new(), signer).await?;
         }
+
         let status = Status::try_from(answer.released()?)?;
         if status.id != id {
             return Err(failed("the answer is about another request"));
@@ -127,38 +123,36 @@ impl Http {
         call: Call<'_>,
         body: String,
         (name, key): (&str, &SigningKey),
-    ) -> Result<Answer, Fail> {
-        let mut request = Request::builder()
-            .method(call.method)
-            .uri(call.target)
-            .header(header::HOST, &self.host)
-            .header(header::CONTENT_TYPE, "application/json");
+    ) -> Result<Answer> {
+        let mut request = self.request(call.method, call.target);
         if self.tokens {
             let expires_ms = now_ms()?.saturating_add(token::MAX_LIFETIME_MS / 2);
             let token = Token::sign(name, expires_ms, &call, body.as_bytes(), key);
             request = request.header(header::AUTHORIZATION, format!("{} {token}", token::SCHEME));
         }
-        let request = request.body(body).map_err(failed)?;
 
-        let idle = self.idle().pop();
-        let mut connection = match idle {
-            Some(connection) => connection,
-            None => self.connect().await?,
-        };
-
-        let exchange = async {
-            connection.ready().await?;
-            let answer = connection.send_request(request).await?;
-            hyper::Result::Ok((answer.status(), answer.collect().await?.to_bytes()))
-        };
-        let (status, bytes) =
-            timeout(REQUEST_TIMEOUT, exchange).await.map_err(failed)?.map_err(failed)?;
-        self.idle().push(connection);
-
+        let (status, bytes) = self.exchange(request, body).await?;
         if !status.is_success() {
             return Err(failed(String::from_utf8_lossy(&bytes)));
         }
         serde_json::from_slice(&bytes).map_err(failed)
+    }
+
+    fn request(&self, method: &str, target: &str) -> Builder {
+        Request::builder()
+            .method(method)
+            .uri(format!("https://{}{target}", self.address))
+            .header(header::HOST, &self.host)
+            .header(header::CONTENT_TYPE, "application/json")
+    }
+
+    async fn exchange(&self, request: Builder, body: String) -> Result<(StatusCode, Bytes)> {
+        let exchange = async {
+            let answer = self.client.request(request.body(body)?).await?;
+            anyhow::Ok((answer.status(), answer.collect().await?.to_bytes()))
+        };
+        let answer = timeout(REQUEST_TIMEOUT, exchange).await.map_err(failed)?;
+        answer.map_err(|error| failed(error.root_cause()))
     }
 }
 
@@ -189,7 +183,7 @@ struct Answer {
 
 impl Answer {
     /// Converts the response to its gRPC form, so that the same code verifies it.
-    fn released(self) -> Result<v1::RequestStatus, Fail> {
+    fn released(self) -> Result<v1::RequestStatus> {
         let (Some(State::Released), Some(signed_tx)) = (State::parse(&self.state), &self.signed_tx)
         else {
             return Err(failed(format_args!("the request is {}", self.state)));

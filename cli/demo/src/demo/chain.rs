@@ -10,28 +10,36 @@ use std::{
 
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, RequestId, Transfer, TransferState, TransferStatus};
+use quorate_founding::{
+    people,
+    sample::{self, Sample},
+};
+use quorate_node_cli::{
+    fail::{Exit, Fail},
+    output::Reply,
+};
 use quorate_policy::{approval::Decision, chain::Address};
 use serde_json::json;
 
 use super::{
-    DemoDir, TARGETS, WebListener, executable, leave_running,
+    DemoDir, TARGETS, WebListener, leave_running,
     report::Report,
     story::chains::{CHAIN_ID, ETHEREUM, EXCHANGE, TOKEN, TOKEN_UNIT},
 };
 use crate::{
+    Result,
     args::DemoArgs,
     bench::HIGH_LIMITS,
-    fail::{Exit, Fail},
     local::{
         Key, LocalCluster,
         anvil::{Anvil, require_anvil},
+        executable,
         relayer::LocalRelayer,
     },
-    output::Reply,
-    people,
-    sample::{self, Sample},
 };
 
+/// The wallet that pays withdrawals.
+pub(crate) const HOT_WALLET: &str = ETHEREUM;
 /// The wallet with deposit addresses.
 const DEPOSITS: &str = "deposits";
 const RELAYER: &str = "relayer-1";
@@ -50,8 +58,11 @@ const CUSTOMERS: u8 = 210;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Runs the demo, or with `--keep-running` only starts its services.
-pub(super) async fn run(args: &DemoArgs, mut report: Report) -> Result<Reply, Fail> {
-    let (executable, anvil, place) = (executable()?, require_anvil()?, DemoDir::new(args)?);
+pub(super) async fn run(args: &DemoArgs, mut report: Report) -> Result<Reply> {
+    let executable = executable()?;
+    let anvil = require_anvil()?;
+    let place = DemoDir::new(args)?;
+
     report.heading("Starting three nodes, a coordinator, a relayer and a local Ethereum chain");
     let started =
         "the policy names the relayer; it holds no key share and cannot choose a recipient";
@@ -59,9 +70,9 @@ pub(super) async fn run(args: &DemoArgs, mut report: Report) -> Result<Reply, Fa
         let mut chain = ChainCluster::start(&executable, &anvil, &place.dir()).await?;
         report.check_and_show("chain-up", true, started);
         let end = story::run(&mut chain, &mut report).await;
-        let made = &chain.cluster.made().cluster;
-        return Ok(report.finish(made.nodes.len(), made.threshold, &end));
+        return Ok(report.finish(&chain.cluster.made().cluster, &end));
     }
+
     let mut cluster = LocalCluster::create(&executable, &place.dir(), true)?;
     let web = WebListener::configure(&cluster)?;
     cluster.serve_metrics()?.write_targets(&place.dir().join(TARGETS))?;
@@ -70,9 +81,10 @@ pub(super) async fn run(args: &DemoArgs, mut report: Report) -> Result<Reply, Fa
     let sample = super::story::policy(&cluster, [solana, ecdsa, taproot], None);
     let services = ChainServices::start(&executable, &anvil, &cluster, sample, ecdsa).await?;
     report.check_and_show("chain-up", true, started);
-    let (nodes, threshold) = (cluster.made().cluster.nodes.len(), cluster.made().cluster.threshold);
+
+    let file = cluster.made().cluster.clone();
     report.set_next_steps(leave_running(cluster, Some(services), place, &web, args)?);
-    Ok(report.finish(nodes, threshold, &Ok(())))
+    Ok(report.finish(&file, &Ok(())))
 }
 
 fn token() -> String {
@@ -105,14 +117,14 @@ impl ChainServices {
         cluster: &LocalCluster,
         sample: Sample,
         key: &Key,
-    ) -> Result<Self, Fail> {
+    ) -> Result<Self> {
         let mut watcher = LocalRelayer::watcher(executable, cluster, WATCHER)?;
         let guardian = policy::guardian(WATCHER, &watcher.public_key());
         let other_chains = sample.wallets.iter().map(|wallet| wallet.id.clone());
         let ignored = Vec::from_iter(other_chains.filter(|id| id != ETHEREUM));
         let edit_policy = |text: String| text + &guardian;
         let services =
-            Self::start_with(executable, anvil, cluster, (sample, key), edit_policy).await?;
+            Self::start_with(executable, anvil, cluster, sample, key, edit_policy).await?;
 
         // The books open after the funding, so that it counts as opening balances.
         let anvil = &services.anvil;
@@ -132,24 +144,26 @@ impl ChainServices {
         executable: &Path,
         anvil: &Path,
         cluster: &LocalCluster,
-        (mut sample, key): (Sample, &Key),
+        mut sample: Sample,
+        key: &Key,
         edit_policy: impl FnOnce(String) -> String,
-    ) -> Result<Self, Fail> {
+    ) -> Result<Self> {
         let anvil = Anvil::start(anvil, &cluster.layout().root().join("anvil.log")).await?;
         let mut relayer = LocalRelayer::create(executable, cluster, RELAYER)?;
-        let gas_key = people::generate_key()?;
-        people::write_key(&relayer.dir().join("gas.key"), &gas_key)?;
+        let gas_key = people::new_key(&relayer.dir().join("gas.key"))?;
         sample.wallets.retain(|wallet| wallet.id != ETHEREUM);
-        let keys = (relayer.public_key(), hex::encode(gas_key.verifying_key().to_bytes()));
+        let keys = (relayer.public_key(), hex::encode(gas_key));
         let text = super::story::policy_text(&sample) + &policy::tables(&sample, key, &keys)?;
         cluster.install_text(&sample, &edit_policy(text)).await?;
 
-        let (client, token) = (cluster.client("client").await?, token());
+        let client = cluster.client("client").await?;
+        let token = token();
         let hot = client.wallet(ETHEREUM).await?.address;
         anvil.install_token(&token).await?;
         anvil.set_tokens(&token, &hot, HOT_TOKENS).await?;
         anvil.set_coins(&hot, 1_000 * ETHER).await?;
         anvil.set_coins(&client.wallet(DEPOSITS).await?.address, 100 * ETHER).await?;
+
         relayer.configure(&format!(
             "[top_up]\ninitiator = \"{GAS_STATION}\"\nkey = \"gas.key\"\n\n{}",
             chain_tables(&anvil, "replace_after = \"2s\"\ncancel_after = \"1m\"")
@@ -202,35 +216,29 @@ pub struct ChainCluster {
 
 impl ChainCluster {
     /// Creates the cluster under `dir` and starts everything.
-    ///
-    /// # Errors
-    /// A service does not start.
-    pub async fn start(executable: &Path, anvil: &Path, dir: &Path) -> Result<Self, Fail> {
+    pub async fn start(executable: &Path, anvil: &Path, dir: &Path) -> Result<Self> {
         let cluster = LocalCluster::create(executable, dir, false)?;
         Self::start_with(executable, anvil, cluster, |text| text).await
     }
 
     /// Like [`Self::start`], with a cluster that is created but not started, and a change to the
     /// policy.
-    ///
-    /// # Errors
-    /// A service does not start.
     pub async fn start_with(
         executable: &Path,
         anvil: &Path,
         mut cluster: LocalCluster,
         edit_policy: impl FnOnce(String) -> String,
-    ) -> Result<Self, Fail> {
+    ) -> Result<Self> {
         cluster.configure_coordinator(HIGH_LIMITS)?;
         cluster.start().await?;
         let key = cluster.create_key_of("ecdsa", "ecdsa").await?;
         let sample = cluster.made().sample.clone();
         let customers = policy::customers(&sample, (0..CUSTOMERS).map(Self::customer));
         let edit = |text: String| edit_policy(text + &customers);
-        let services = ChainServices::start_with(executable, anvil, &cluster, (sample, &key), edit);
+        let services = ChainServices::start_with(executable, anvil, &cluster, sample, &key, edit);
         let ChainServices { anvil, relayer, .. } = services.await?;
         let client = cluster.client("client").await?;
-        let initiator = people::read_key(&cluster.layout().initiator_key())?;
+        let initiator = cluster.initiator()?;
         Ok(Self { relayer, cluster, anvil, token: token(), client, initiator })
     }
 
@@ -256,55 +264,42 @@ impl ChainCluster {
     }
 
     /// Submits a transfer as the backend.
-    ///
-    /// # Errors
-    /// The coordinator refuses it.
-    pub async fn send(&self, transfer: &Transfer) -> Result<RequestId, Fail> {
+    pub async fn send(&self, transfer: &Transfer) -> Result<RequestId> {
         Ok(self.client.send_transfer(transfer, &self.initiator).await?.id)
     }
 
     /// Approves a transfer or retry as one of the sample's people.
-    ///
-    /// # Errors
-    /// The coordinator refuses the approval.
-    pub async fn approve(&self, id: RequestId, person: &str) -> Result<(), Fail> {
+    pub async fn approve(&self, id: RequestId, person: &str) -> Result<()> {
         let review = self.client.review_with_readings(id).await?;
-        let common = people::common(self.cluster.id(), person, sample::CREDENTIAL)?;
+        let common = self.cluster.header(person)?;
         let approval = self.cluster.sign(person, &review.statement(common, Decision::Approve))?;
         self.client.decide(id, &approval).await?;
         Ok(())
     }
 
     /// Waits until a transfer's status meets a condition.
-    ///
-    /// # Errors
-    /// It ends otherwise, or the wait times out.
     pub async fn wait_until(
         &self,
         id: RequestId,
         condition: impl Fn(&TransferStatus) -> bool + Send + Sync,
-    ) -> Result<TransferStatus, Fail> {
+    ) -> Result<TransferStatus> {
         let started = Instant::now();
         let status = self.client.watch_transfer(id, TIMEOUT, &condition).await?;
         if condition(&status) {
             return Ok(status);
         }
-        let (key, seconds) = (&status.idempotency_key, started.elapsed().as_secs());
+
+        let key = &status.idempotency_key;
+        let seconds = started.elapsed().as_secs();
         let message =
             format!("transfer {key} is {} after {seconds} s: {}", status.state, status.detail);
         Err(Fail::new(Exit::Unavailable, message)
-            .hint(format_args!("read {}", self.relayer.log().display())))
+            .hint(format_args!("read {}", self.relayer.log().display()))
+            .into())
     }
 
     /// Waits until a transfer has this state.
-    ///
-    /// # Errors
-    /// As for [`Self::wait_until`].
-    pub async fn wait_for(
-        &self,
-        id: RequestId,
-        state: TransferState,
-    ) -> Result<TransferStatus, Fail> {
+    pub async fn wait_for(&self, id: RequestId, state: TransferState) -> Result<TransferStatus> {
         self.wait_until(id, |status| status.state == state).await
     }
 }

@@ -6,19 +6,17 @@ mod payments;
 use std::time::Duration;
 
 use quorate_client::RequestId;
+use quorate_founding::sample;
+use quorate_node_cli::output::{Output, Reply};
 use quorate_policy::credential::CredentialKey;
 use serde_json::json;
 
 use self::colleague::SimulatedApprover;
-use super::{
-    DemoDir, WebListener, chain::ChainServices, executable, leave_running, report::Report, story,
-};
+use super::{DemoDir, WebListener, chain::ChainServices, leave_running, report::Report, story};
 use crate::{
+    DemoError, Result,
     args::DemoArgs,
-    fail::Fail,
-    local::{Key, LocalCluster, anvil::require_anvil},
-    output::{Output, Reply},
-    sample,
+    local::{Key, LocalCluster, anvil::require_anvil, executable},
 };
 
 const USER: &str = "carol";
@@ -27,12 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until interrupted or, with `--keep-running`, until the cluster is ready.
 /// `--chain` adds a local chain, a relayer and a watcher.
-pub(super) async fn run(
-    args: &DemoArgs,
-    output: Output,
-    mut report: Report,
-) -> Result<Reply, Fail> {
-    let anvil = args.chain.then(require_anvil).transpose()?;
+pub(super) async fn run(args: &DemoArgs, output: Output, mut report: Report) -> Result<Reply> {
+    let anvil = if args.chain { Some(require_anvil()?) } else { None };
     let place = DemoDir::new(args)?;
     report.heading("Three nodes and a coordinator with its console");
     let mut cluster = LocalCluster::create(&executable()?, &place.dir(), args.keep_running)?;
@@ -40,6 +34,7 @@ pub(super) async fn run(
     cluster.start().await?;
     let keys = story::create_keys(&cluster).await?;
     report.check_and_show("dkg", true, "keys for Solana, Ethereum and Bitcoin");
+
     let mut colleagues =
         [SimulatedApprover::new("alice", &web)?, SimulatedApprover::new("bob", &web)?];
     let sample = policy(&cluster, &keys, if args.keep_running { &[] } else { &colleagues });
@@ -50,6 +45,7 @@ pub(super) async fn run(
         }
         None => story::install(&cluster, &sample).await.map(|_| None)?,
     };
+
     let waiting = payments::make(&cluster, &keys).await?;
     report.check_and_show(
         "payments",
@@ -57,8 +53,9 @@ pub(super) async fn run(
         "sample payments submitted; 25,000 USDC and 5 SOL are waiting for two approvals",
     );
 
-    let (origin, layout) = (web.origin(), cluster.layout());
-    let told = |address: &str| {
+    let origin = web.origin();
+    let layout = cluster.layout();
+    let details = |address: &str| {
         json!({
             "console": address, "http": origin, "cluster_id": cluster.id(), "cluster": layout.cluster(),
             "initiator": sample::INITIATOR, "initiator_key": layout.initiator_key(),
@@ -70,10 +67,11 @@ pub(super) async fn run(
             "\nThe console is at {origin}\nNo passkey is registered yet: create one there and add it with `quorate approver add`.\n\
              Without --keep-running, the demo does this for you."
         );
-        let reply = Reply::new(human, told(&origin));
+        let reply = Reply::new(human, details(&origin));
         let instructions = leave_running(cluster, chain, place, &web, args)?;
         return Ok(reply.line(&format!("\n{instructions}")));
     }
+
     let [alice, _] = &mut colleagues;
     let link = alice.invite(USER).await?;
     let human = format!(
@@ -81,7 +79,7 @@ pub(super) async fn run(
          The demo simulates alice and bob. They add your passkey to the policy and co-sign what you sign.\n\
          Press Ctrl-C to stop."
     );
-    let _exit = output.finish(Ok(Reply::new(human, told(&link))));
+    let _exit = output.finish(Ok(Reply::new(human, details(&link))));
     play(&mut cluster, &mut colleagues, &waiting, output).await
 }
 
@@ -105,19 +103,21 @@ fn policy(
     sample
 }
 
+/// Has the simulated approvers answer the user until the demo is stopped.
 async fn play(
     cluster: &mut LocalCluster,
     colleagues: &mut [SimulatedApprover; 2],
     waiting: &[RequestId],
     output: Output,
-) -> Result<Reply, Fail> {
+) -> Result<Reply> {
     let client = cluster.client("client").await?;
-    let (mut last_error, mut version) = (None, 1);
+    let mut last_error = None;
+    let mut version = 1;
     loop {
         let round = async {
             for colleague in &mut *colleagues {
-                for deed in colleague.second(cluster).await? {
-                    output.say(&format!("{} has signed {deed}", colleague.name));
+                for subject in colleague.co_sign(cluster).await? {
+                    output.say(&format!("{} has signed {subject}", colleague.name));
                 }
             }
 
@@ -137,15 +137,17 @@ async fn play(
                     alice.sign("approve", &id.to_string()).await?;
                 }
             }
-            Ok::<_, Fail>(())
+            Ok::<_, DemoError>(())
         };
 
         // The user may stop a node or remove someone from the policy; report errors and continue.
-        let trouble = round.await.and_then(|()| cluster.check()).err().map(|fail| fail.message);
-        if let Some(new) = trouble.as_ref().filter(|_| trouble != last_error) {
-            output.note(new);
+        let error = round.await.and_then(|()| cluster.check()).err().map(|error| error.to_string());
+        if let Some(message) = &error
+            && error != last_error
+        {
+            output.note(message);
         }
-        last_error = trouble;
+        last_error = error;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,4 +1,5 @@
 //! Failover demo: coordinators that share a database are killed in turn during 1,000 payments.
+#![expect(clippy::arithmetic_side_effects, reason = "it counts the demo's own payments")]
 
 use std::{
     collections::BTreeMap,
@@ -11,13 +12,12 @@ use std::{
 
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Error, Fix, Order, Released};
+use quorate_founding::sample::{self, SampleWallet};
 
 use super::report::{CHAIN, Report};
 use crate::{
-    fail::Fail,
+    DemoError, Result,
     local::{Key, LocalCluster},
-    people,
-    sample::{self, SampleWallet},
     transactions::solana::transfer,
 };
 
@@ -47,17 +47,15 @@ fn name(number: u64) -> String {
 }
 
 /// Builds payment `number`. Its amount and blockhash make it unique.
-fn payment(from: [u8; 32], number: u64, lamports: u64) -> Result<Vec<u8>, Fail> {
+fn payment(from: [u8; 32], number: u64, lamports: u64) -> Result<Vec<u8>> {
     let mut blockhash = [7; 32];
-    for (place, byte) in blockhash.iter_mut().zip(number.to_be_bytes()) {
-        *place = byte;
-    }
+    blockhash[..8].copy_from_slice(&number.to_be_bytes());
     transfer(from, SINK, lamports, blockhash)
 }
 
 impl Payer {
     /// Makes payments one at a time until none are left. Returns each with its number.
-    async fn work(self) -> Result<Vec<(u64, Released)>, Fail> {
+    async fn work(self) -> Result<Vec<(u64, Released)>> {
         let mut paid = Vec::new();
         loop {
             let number = self.next.fetch_add(1, Ordering::Relaxed);
@@ -95,7 +93,7 @@ async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F) ->
 }
 
 /// Runs every step.
-pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
+pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<()> {
     let coordinators = cluster.coordinators();
     cluster.start().await?;
     report.check_and_show(
@@ -105,6 +103,7 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
             "{coordinators} coordinators share a database, and every node is connected to each"
         ),
     );
+
     let key = cluster.create_key(WALLET).await?;
     let mut sample = cluster.made().sample.clone();
     let limits = (u64::MAX, u64::MAX / 2);
@@ -126,51 +125,45 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
         format!("{} of {PAYMENTS} payments were signed", paid.len()),
     );
     for (number, released) in paid.iter().take(SAMPLES) {
-        let raw = payment(from(&key)?, *number, 1)?;
+        let raw = payment(key.solana()?, *number, 1)?;
         report.released(&name(*number), CHAIN, &raw, released, Instant::now());
     }
     compare(cluster, report, &paid).await?;
     refuse_second(cluster, report, &key).await
 }
 
-fn from(key: &Key) -> Result<[u8; 32], Fail> {
-    let bytes = key.public.bytes().try_into();
-    bytes.map_err(|_| Fail::failed("the key is not an Ed25519 key"))
-}
-
 async fn pay_all(
     cluster: &mut LocalCluster,
     report: &mut Report,
     key: &Key,
-) -> Result<BTreeMap<u64, Released>, Fail> {
-    let (next, done) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+) -> Result<BTreeMap<u64, Released>> {
+    let next = Arc::new(AtomicU64::new(0));
+    let done = Arc::new(AtomicU64::new(0));
     let mut workers = Vec::new();
     for _ in 0..WORKERS {
         let payer = Payer {
             client: cluster.client("client").await?,
-            initiator: people::read_key(&cluster.layout().initiator_key())?,
-            from: from(key)?,
+            initiator: cluster.initiator()?,
+            from: key.solana()?,
             next: Arc::clone(&next),
             done: Arc::clone(&done),
         };
         workers.push(tokio::spawn(payer.work()));
     }
 
-    let turns = u64::from(cluster.coordinators()).saturating_add(1);
-    let part = PAYMENTS.checked_div(turns).unwrap_or(PAYMENTS);
     let reached = |count: u64| {
-        let done = Arc::clone(&done);
+        let done = &done;
         async move {
             while done.load(Ordering::Relaxed) < count {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
     };
-
+    let between_kills = PAYMENTS / (u64::from(cluster.coordinators()) + 1);
     let nodes = cluster.made().cluster.nodes.len();
     for number in 1..=cluster.coordinators() {
-        let count = part.saturating_mul(number.into());
-        if tokio::time::timeout(TIMEOUT.saturating_mul(5), reached(count)).await.is_err() {
+        let count = between_kills * u64::from(number);
+        if tokio::time::timeout(TIMEOUT * 5, reached(count)).await.is_err() {
             break;
         }
         cluster.crash_coordinator_at(number)?;
@@ -187,7 +180,10 @@ async fn pay_all(
     let mut paid = BTreeMap::new();
     for worker in workers {
         let ended = worker.await;
-        paid.extend(ended.map_err(|e| Fail::failed(format_args!("a worker stopped: {e}")))??);
+        paid.extend(
+            ended
+                .map_err(|error| DemoError::failed(format_args!("a worker stopped: {error}")))??,
+        );
     }
     Ok(paid)
 }
@@ -197,7 +193,7 @@ async fn compare(
     cluster: &LocalCluster,
     report: &mut Report,
     paid: &BTreeMap<u64, Released>,
-) -> Result<(), Fail> {
+) -> Result<()> {
     let mut same = true;
     for number in 1..=cluster.coordinators() {
         let client = cluster.client_at(number, "client").await?;
@@ -215,21 +211,23 @@ async fn compare(
 }
 
 /// Checks that every coordinator refuses a second transaction under a used idempotency key.
-async fn refuse_second(cluster: &LocalCluster, report: &mut Report, key: &Key) -> Result<(), Fail> {
-    let initiator = people::read_key(&cluster.layout().initiator_key())?;
+async fn refuse_second(cluster: &LocalCluster, report: &mut Report, key: &Key) -> Result<()> {
+    let initiator = cluster.initiator()?;
     let mut refused = 0_usize;
     for number in 1..=cluster.coordinators() {
         let client = cluster.client_at(number, "client").await?;
         for payment_number in (0..PAYMENTS).take(SAMPLES) {
-            let raw = payment(from(key)?, payment_number, 2)?;
+            let raw = payment(key.solana()?, payment_number, 2)?;
             let order = Order::new(WALLET, raw, name(payment_number), sample::INITIATOR);
             let prepared = retry(|| client.prepare(&order, &initiator)).await?;
             let answer = retry(|| client.submit(&prepared)).await;
-            let is_refused = matches!(answer, Err(Error::Fix(Fix::Conflict { .. })));
-            refused = refused.saturating_add(usize::from(is_refused));
+            if matches!(answer, Err(Error::Fix(Fix::Conflict { .. }))) {
+                refused += 1;
+            }
         }
     }
-    let asked = SAMPLES.saturating_mul(cluster.coordinators().into());
+
+    let asked = SAMPLES * usize::from(cluster.coordinators());
     report.check_and_show(
         "one-transaction-a-name",
         refused == asked,

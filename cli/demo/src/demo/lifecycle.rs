@@ -6,15 +6,26 @@ mod months;
 mod shares;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     time::{Duration, Instant},
 };
 
 use ed25519_dalek::SigningKey;
-use quorate_client::{Client, Order, ceremony::Change};
-use quorate_core::{id::Params, identity::ExchangeKey};
-use quorate_node_cli::backup::{Problem, compare, file::BackupFile, words};
+use quorate_client::{Client, Order, PublicKey, ceremony::Change};
+use quorate_core::{
+    id::{NodeId, Params},
+    identity::{ExchangeKey, IdentityPublic},
+};
+use quorate_founding::{
+    sample::{self, SampleWallet},
+    trial::TrialOptions,
+};
+use quorate_node_cli::{
+    backup::{Problem, compare, file::BackupFile, words},
+    fail::{Exit, Fail},
+};
+use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use rand_core::UnwrapErr;
 use serde_json::json;
 
@@ -27,12 +38,8 @@ use super::{
     },
 };
 use crate::{
-    args::ClusterInitArgs,
-    committee::committee,
-    fail::{Exit, Fail},
+    DemoError, Result,
     local::{Key, LocalCluster, free_address},
-    people,
-    sample::{self, SampleWallet},
     transactions::solana::transfer,
 };
 
@@ -44,16 +51,18 @@ const WINDOW: Duration = Duration::from_secs(20);
 const KEYS: [&str; 3] = ["ecdsa", WALLET, "taproot"];
 /// Nodes that run from the start.
 const FIRST: [u16; 6] = [1, 2, 3, 4, 5, 6];
+/// Nodes that hold the keys at the end.
+const LAST: [u16; 5] = [2, 3, 5, 6, 7];
 
 /// Describes a cluster of seven nodes; each key uses a subset.
-pub(super) fn cluster(dir: PathBuf) -> Result<ClusterInitArgs, Fail> {
+pub(super) fn cluster(dir: PathBuf) -> Result<TrialOptions> {
     #[cfg(debug_assertions)]
     months::wait();
-    Ok(ClusterInitArgs {
+    Ok(TrialOptions {
         nodes: 7,
         minority_threshold: true,
         days: 90,
-        ..ClusterInitArgs::local(dir, free_address()?)
+        ..TrialOptions::local(dir, free_address()?)
     })
 }
 
@@ -69,7 +78,7 @@ struct Lifecycle<'a> {
 }
 
 /// Runs every step.
-pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
+pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<()> {
     cluster.start_coordinator()?;
     for index in FIRST {
         cluster.start_node(index)?;
@@ -87,6 +96,7 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
         keys.push(cluster.create_key_on(&[1, 2, 3], name, scheme, 2).await?);
     }
     report.check_and_show("dkg", true, "ECDSA, Ed25519 and BIP 340");
+
     let mut sample = cluster.made().sample.clone();
     sample.loosen_delay = "0s".to_owned();
     // A restored node asks all quota holders for earlier idempotency keys, and node 4 is
@@ -109,11 +119,12 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     cluster.install(&sample).await?;
     #[cfg(debug_assertions)]
     months::pass(cluster, &FIRST, report).await?;
+
     let client = cluster.client("client").await?;
     for wallet in [WALLET, ETHEREUM, BITCOIN] {
         report.wallet(&client.wallet(wallet).await?);
     }
-    let initiator = people::read_key(&cluster.layout().initiator_key())?;
+    let initiator = cluster.initiator()?;
     let operator = cluster.client("operator").await?;
     let mut life = Lifecycle { cluster, report, client, operator, initiator, keys, payments: 0 };
     life.check_keys("begin", 0, 2, &[1, 2, 3]).await?;
@@ -132,7 +143,7 @@ impl Lifecycle<'_> {
         epoch: u32,
         threshold: u32,
         nodes: &[u16],
-    ) -> Result<(), Fail> {
+    ) -> Result<()> {
         let infos = self.operator.keys().await?;
         let cluster = self.cluster.read()?;
 
@@ -142,9 +153,9 @@ impl Lifecycle<'_> {
             let info = infos
                 .iter()
                 .find(|info| info.key_id[..] == key.id[..])
-                .ok_or_else(|| Fail::failed(format_args!("key {} is not listed", key.name)))?;
-            let now = quorate_client::PublicKey::decode(&info.public_package)?;
-            let committee: Vec<u16> = committee(&cluster, info)?.into_iter().collect();
+                .ok_or_else(|| DemoError::failed(format_args!("key {} is not listed", key.name)))?;
+            let now = PublicKey::decode(&info.public_package)?;
+            let committee = committee(&cluster, &now)?;
             same = same
                 && now.bytes() == key.public.bytes()
                 && now.chain_code() == key.public.chain_code()
@@ -177,11 +188,11 @@ impl Lifecycle<'_> {
     }
 
     /// Signs one payment per chain, each below the approval threshold.
-    async fn sign(&mut self, step: &str) -> Result<(), Fail> {
+    async fn sign(&mut self, step: &str) -> Result<()> {
         self.payments = self.payments.saturating_add(1);
         let number = self.payments;
         let [_, hot, taproot] = self.keys.as_slice() else {
-            return Err(Fail::failed("expected three keys"));
+            return Err(DemoError::failed("expected three keys"));
         };
 
         let payments = [
@@ -213,7 +224,7 @@ impl Lifecycle<'_> {
     }
 
     /// Has `who` authorise a change to the shares of all three keys, and waits for it to finish.
-    async fn order(&mut self, step: &str, change: &Change, who: &[&str]) -> Result<(), Fail> {
+    async fn order(&mut self, step: &str, change: &Change, who: &[&str]) -> Result<()> {
         let started = Instant::now();
         let ended = self.cluster.reshare(&KEYS, change, who).await?;
         for line in &ended.lines {
@@ -241,17 +252,18 @@ impl Lifecycle<'_> {
             Err(Fail::new(
                 Exit::Ended,
                 format_args!("key operation {step} failed: {}", ended.why()),
-            ))
+            )
+            .into())
         }
     }
 
-    async fn refresh(&mut self) -> Result<(), Fail> {
+    async fn refresh(&mut self) -> Result<()> {
         self.report.heading("Refresh: new shares on the same nodes, authorised by one governor");
         let stolen = ShareCopy::of(self.cluster, 1)?;
         let other = ShareCopy::of(self.cluster, 2)?;
         self.report.check_and_show(
             "control-two-shares-are-the-key",
-            stolen.with(&[&other], &self.keys)? == self.keys.len(),
+            stolen.count_recoverable(&[&other], &self.keys)? == self.keys.len(),
             "an attacker who copies the stores of nodes 1 and 2 in one epoch can recover every key",
         );
         let change = Change { fresh_pairs: true, ..Change::default() };
@@ -260,13 +272,13 @@ impl Lifecycle<'_> {
         let other = ShareCopy::of(self.cluster, 2)?;
         self.report.check_and_show(
             "old-share-useless",
-            stolen.with(&[&other], &self.keys)? == 0,
+            stolen.count_recoverable(&[&other], &self.keys)? == 0,
             "node 1's share from before the refresh and node 2's from after it recover no key",
         );
         Ok(())
     }
 
-    async fn reshare(&mut self) -> Result<(), Fail> {
+    async fn reshare(&mut self) -> Result<()> {
         self.report.heading("Reshare from 2-of-3 to 3-of-5 while node 1 is down");
         let removed = ShareCopy::of(self.cluster, 1)?;
         self.cluster.crash_node(1)?;
@@ -285,8 +297,8 @@ impl Lifecycle<'_> {
         let [two, three] = &others;
         self.report.check_and_show(
             "removed-share-useless",
-            removed.with(&[two, three], &self.keys)? == 0
-                && control.with(&[two, three], &self.keys)? == self.keys.len(),
+            removed.count_recoverable(&[two, three], &self.keys)? == 0
+                && control.count_recoverable(&[two, three], &self.keys)? == self.keys.len(),
             "the shares of nodes 1, 2 and 3 recover no key; those of nodes 2, 3 and 4 do (control)",
         );
 
@@ -302,11 +314,9 @@ impl Lifecycle<'_> {
     }
 
     /// Returns whether the node erases all its shares before the timeout.
-    async fn erased(&self, node: u16) -> Result<bool, Fail> {
-        let until = Instant::now()
-            .checked_add(TIMEOUT)
-            .ok_or_else(|| Fail::failed("the system clock is out of range"))?;
-        while Instant::now() < until {
+    async fn erased(&self, node: u16) -> Result<bool> {
+        let started = Instant::now();
+        while started.elapsed() < TIMEOUT {
             if ShareCopy::of(self.cluster, node)?.is_empty() {
                 return Ok(true);
             }
@@ -315,7 +325,7 @@ impl Lifecycle<'_> {
         Ok(false)
     }
 
-    async fn disk_lost(&mut self) -> Result<(), Fail> {
+    async fn disk_lost(&mut self) -> Result<()> {
         self.report.heading("Node 4 loses its disk and is replaced by node 7, a new machine");
         self.cluster.crash_node(4)?;
         self.cluster.lose_store(4)?;
@@ -335,11 +345,12 @@ impl Lifecycle<'_> {
 
     /// Checks that nothing is signed until every limit's window has passed since `restored`,
     /// because no node knows what was spent before the loss.
-    async fn check_limit_window_after_restore(&mut self, restored: Instant) -> Result<(), Fail> {
+    async fn check_limit_window_after_restore(&mut self, restored: Instant) -> Result<()> {
         let started = Instant::now();
-        let hot = self.keys.get(1).ok_or_else(|| Fail::failed("expected three keys"))?;
+        let hot = self.keys.get(1).ok_or_else(|| DemoError::failed("expected three keys"))?;
 
-        let (mut refused, mut signed) = (0_u8, false);
+        let mut refused = 0_u8;
+        let mut signed = false;
         while started.elapsed() < TIMEOUT {
             let blockhash = [200_u8.saturating_add(refused); 32];
             let raw = transfer(hot.solana()?, EXCHANGE, SOL / 100, blockhash)?;
@@ -374,65 +385,33 @@ impl Lifecycle<'_> {
         Ok(())
     }
 
-    async fn total_loss(&mut self) -> Result<(), Fail> {
-        const NODES: [u16; 5] = [2, 3, 5, 6, 7];
+    async fn total_loss(&mut self) -> Result<()> {
         self.report.heading("Backing up all shares, then losing every node");
         let mut rng = UnwrapErr(getrandom::SysRng);
         let recovery = ExchangeKey::generate(&mut rng);
-        let params = Params::new(2, 3).map_err(Fail::failed)?;
+        let params = Params::new(2, 3).map_err(DemoError::failed)?;
         let parts = quorate_core::backup::split(&recovery, params, &mut rng);
-        let cluster = self.cluster.read()?;
-        let mut files = Vec::new();
-        for node in NODES {
-            let made = self.cluster.back_up(node, recovery.public())?;
-            files.extend(made.into_iter().map(|file| (node, file)));
-        }
-        let infos = self.operator.keys().await?;
-        let mut good = 0_usize;
-        for (_, text) in &files {
-            let file = BackupFile::parse(text.as_bytes())?;
-            let verified = file.verify(&cluster)?;
-            for info in &infos {
-                let known = quorate_client::PublicKey::decode(&info.public_package)?;
-                if compare(verified.package(), known.package()).is_ok() {
-                    good = good.saturating_add(1);
-                }
-            }
-        }
-        let due = NODES.len().saturating_mul(self.keys.len());
-        self.report.check_and_show(
-            "backups-verified",
-            good == due && files.len() == due,
-            format!(
-                "{} backups, each verified against the public key without decrypting it",
-                files.len()
-            ),
-        );
+        let backups = self.back_up(recovery.public()).await?;
         drop(recovery);
         let governance = self.cluster.copy_governance().await?;
 
-        for node in NODES {
+        for node in LAST {
             self.cluster.crash_node(node)?;
             self.cluster.lose_store(node)?;
         }
         self.cluster.connected(1).await?;
+
         // Simulate typing in the printed words of two of the three recovery key shares.
-        let typed = parts
-            .iter()
-            .skip(1)
-            .map(|part| words::read(&words::print(part).join(" ")))
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(Fail::failed)?;
-        let recovery = quorate_core::backup::join(&typed).map_err(Fail::failed)?;
+        let typed = parts.iter().skip(1).map(|part| words::read(&words::print(part).join(" ")));
+        let typed = typed.collect::<Result<Vec<_>, _>>().map_err(DemoError::failed)?;
+        let recovery = quorate_core::backup::join(&typed).map_err(DemoError::failed)?;
         let started = Instant::now();
-        for node in NODES {
-            let mine: Vec<String> =
-                files.iter().filter(|(of, _)| *of == node).map(|(_, text)| text.clone()).collect();
-            self.cluster.restore(node, &mine, &recovery)?;
-            self.cluster.start_node(node)?;
+        for (node, files) in &backups {
+            self.cluster.restore(*node, files, &recovery)?;
+            self.cluster.start_node(*node)?;
         }
         self.cluster.connected(6).await?;
-        self.cluster.recover(&NODES, &governance, 4).await?;
+        self.cluster.recover(&LAST, &governance, 4).await?;
         self.cluster.caught_up().await?;
         self.report.check_and_show(
             "restored",
@@ -442,33 +421,81 @@ impl Lifecycle<'_> {
                 started.elapsed().as_secs_f64()
             ),
         );
+
         self.report.heading(
             "Refresh after the restore: pair setups and nonces are lost, and copies of the shares exist",
         );
         let change = Change { fresh_pairs: true, ..Change::default() };
         self.order("restore", &change, &["alice"]).await?;
         self.check_limit_window_after_restore(started).await?;
-        self.check_keys("restore", 4, 3, &NODES).await?;
-        let stale = files
-            .first()
-            .map(|(_, text)| BackupFile::parse(text.as_bytes()))
-            .transpose()?
-            .ok_or_else(|| Fail::failed("no backup was made"))?;
-        let verified = stale.verify(&cluster)?;
-        let mut outdated = false;
-        for info in self.operator.keys().await? {
-            let known = quorate_client::PublicKey::decode(&info.public_package)?;
-            outdated = outdated
-                || matches!(
-                    compare(verified.package(), known.package()),
-                    Err(Problem::Stale { .. })
-                );
-        }
+        self.check_keys("restore", 4, 3, &LAST).await?;
+
+        let old = backups
+            .values()
+            .flatten()
+            .next()
+            .ok_or_else(|| DemoError::failed("no backup was made"))?;
+        let comparisons = self.compare_with_keys(old).await?;
         self.report.check_and_show(
             "old-backup-refused",
-            outdated,
+            comparisons.iter().any(|result| matches!(result, Err(Problem::Stale { .. }))),
             "backups from before the refresh are rejected as stale",
         );
         Ok(())
     }
+
+    /// Backs up and verifies every share, and returns each node's files.
+    async fn back_up(&mut self, recovery_key: [u8; 32]) -> Result<BTreeMap<u16, Vec<String>>> {
+        let mut backups = BTreeMap::new();
+        for node in LAST {
+            backups.insert(node, self.cluster.back_up(node, recovery_key)?);
+        }
+
+        let files: Vec<&String> = backups.values().flatten().collect();
+        let mut is_verified = files.len() == const { LAST.len() * KEYS.len() };
+        for file in &files {
+            is_verified &= self.compare_with_keys(file).await?.iter().any(Result::is_ok);
+        }
+        self.report.check_and_show(
+            "backups-verified",
+            is_verified,
+            format!(
+                "{} backups, each verified against the public key without decrypting it",
+                files.len()
+            ),
+        );
+        Ok(backups)
+    }
+
+    /// Verifies a backup, and compares it with the current sharing of each key.
+    async fn compare_with_keys(&self, backup: &str) -> Result<Vec<Result<(), Problem>>> {
+        let keys = self.operator.keys().await?;
+        let file = BackupFile::parse(backup.as_bytes())?;
+        let cluster = self.cluster.read()?;
+        let verified = file.verify(&cluster)?;
+
+        let mut comparisons = Vec::new();
+        for key in keys {
+            let known = PublicKey::decode(&key.public_package)?;
+            comparisons.push(compare(verified.package(), known.package()));
+        }
+        Ok(comparisons)
+    }
+}
+
+/// Returns the indexes of the nodes that hold a key, in ascending order.
+fn committee(cluster: &ClusterFile, key: &PublicKey) -> Result<Vec<u16>> {
+    let index_of = |id: &NodeId| {
+        let has_id = |node: &&NodeEntry| {
+            IdentityPublic::from_bytes(&node.identity)
+                .is_ok_and(|identity| identity.node_id() == *id)
+        };
+        let node = cluster.nodes.iter().find(has_id);
+        node.map(|node| node.index)
+            .ok_or_else(|| DemoError::failed(format_args!("node {id} is not in the cluster file")))
+    };
+    let mut indexes =
+        key.package().nodes().values().map(index_of).collect::<Result<Vec<_>, _>>()?;
+    indexes.sort_unstable();
+    Ok(indexes)
 }

@@ -7,14 +7,16 @@
 use std::{collections::BTreeMap, path::PathBuf, time::Instant};
 
 use quorate_client::{Error, Fix, Prepared, Released, admin::Wallet};
-use quorate_node_cli::help::wrap;
+use quorate_node_cli::{
+    fail::Exit,
+    help::wrap,
+    output::{Output, Reply, shell_word},
+};
+use quorate_policy::cluster::ClusterFile;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::{
-    fail::{Exit, Fail},
-    output::{Output, Reply, shell_word},
-};
+use crate::Result;
 
 /// Chain of the demo's first wallet.
 pub(crate) const CHAIN: &str = "solana:localnet";
@@ -62,13 +64,13 @@ struct Check {
 }
 
 impl Report {
-    /// Creates an empty report with verbose output, and starts its timer.
+    /// Creates an empty report and starts its timer.
     #[must_use]
-    pub(crate) fn new(output: Output) -> Self {
+    pub(crate) fn new(output: Output, is_verbose: bool) -> Self {
         let now = Instant::now();
         Self {
             output,
-            is_verbose: true,
+            is_verbose,
             scenario_failed: false,
             next_steps: None,
             started: now,
@@ -78,11 +80,6 @@ impl Report {
             checks: Vec::new(),
             steps: Vec::new(),
         }
-    }
-
-    /// Selects the verbose or the short output.
-    pub(super) fn verbose(self, is_verbose: bool) -> Self {
-        Self { is_verbose, ..self }
     }
 
     /// Prints a heading in both outputs.
@@ -244,16 +241,17 @@ impl Report {
 
     /// Returns the result and exit code. A demo that stopped early counts as one more failed check.
     #[must_use]
-    pub(crate) fn finish(mut self, nodes: usize, threshold: u16, end: &Result<(), Fail>) -> Reply {
+    pub(crate) fn finish(mut self, cluster: &ClusterFile, end: &Result<()>) -> Reply {
         let detail = match end {
             Ok(()) => "all steps completed".to_owned(),
-            Err(fail) => fail.message.clone(),
+            Err(error) => error.to_string(),
         };
         self.check("completed", end.is_ok(), detail);
 
-        let failed = self.checks.iter().filter(|c| !c.ok).count();
+        let failed = self.checks.iter().filter(|check| !check.ok).count();
         let json = json!({
-            "cluster": {"nodes": nodes, "threshold": threshold}, "lifecycle": self.steps,
+            "cluster": {"nodes": cluster.nodes.len(), "threshold": cluster.threshold},
+            "lifecycle": self.steps,
             "wallets": self.wallets, "requests": self.requests, "checks": self.checks,
         });
 

@@ -4,7 +4,6 @@
 //! It has everything that an attacker on the coordinator's host would have. Nodes cannot tell it
 //! from the real coordinator and do not need to: they sign only what they have verified themselves.
 
-use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
@@ -16,6 +15,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
+use quorate_founding::layout::Layout;
 use quorate_policy::{context::SummaryVersion, id::ClusterId, statement::SignedStatement};
 use quorate_proto::{
     metadata::summary_version,
@@ -40,7 +41,7 @@ use tokio::{
 use tokio_stream::{Stream, StreamExt as _, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::{fail::Fail, layout::Layout};
+use crate::{DemoError, Result};
 
 const FRAME_VERSION: u32 = Versions::OURS.highest();
 /// Timeout for a node's response.
@@ -95,23 +96,18 @@ impl Reaction {
 
 impl Rogue {
     /// Starts listening in place of a stopped coordinator.
-    ///
-    /// # Errors
-    /// The port is in use or the coordinator's TLS files cannot be loaded.
-    pub async fn start(
-        layout: &Layout,
-        cluster: &ClusterId,
-        address: SocketAddr,
-    ) -> Result<Self, Fail> {
-        let until = Instant::now().checked_add(BIND_TIMEOUT);
+    pub async fn start(layout: &Layout, cluster: &ClusterId, address: SocketAddr) -> Result<Self> {
+        let started = Instant::now();
         let listener = loop {
             match TcpListener::bind(address).await {
                 Ok(listener) => break listener,
-                Err(_) if until.is_some_and(|until| Instant::now() < until) => {
+                Err(_) if started.elapsed() < BIND_TIMEOUT => {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
-                Err(e) => {
-                    return Err(Fail::failed(format_args!("cannot listen on {address}: {e}")));
+                Err(error) => {
+                    return Err(DemoError::failed(format_args!(
+                        "cannot listen on {address}: {error}"
+                    )));
                 }
             }
         };
@@ -124,7 +120,7 @@ impl Rogue {
         };
         let (incoming, _monitor) =
             acceptor::accept(listener, Options::coordinator(files, cluster.clone()))
-                .map_err(Fail::failed)?;
+                .map_err(DemoError::failed)?;
 
         let links = Links::default();
         let service = Service { links: links.clone() };
@@ -146,29 +142,22 @@ impl Rogue {
     }
 
     /// Waits until these nodes have connected.
-    ///
-    /// # Errors
-    /// They do not connect within `patience`.
-    pub async fn connected(&self, nodes: &[u32], patience: Duration) -> Result<(), Fail> {
-        let until = Instant::now().checked_add(patience);
-        while until.is_some_and(|until| Instant::now() < until) {
-            let here = nodes.iter().all(|node| self.links.lock().contains_key(node));
-            if here {
+    pub async fn connected(&self, nodes: &[u32], timeout: Duration) -> Result<()> {
+        let started = Instant::now();
+        while started.elapsed() < timeout {
+            if nodes.iter().all(|node| self.links.lock().contains_key(node)) {
                 return Ok(());
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        Err(Fail::failed(format_args!(
+        Err(DemoError::failed(format_args!(
             "nodes {nodes:?} did not connect to the compromised coordinator"
         )))
     }
 
     /// Asks one node and waits for its answer.
-    ///
-    /// # Errors
-    /// The node is not connected or does not answer.
-    pub async fn ask(&self, node: u32, body: Ask) -> Result<Answer, Fail> {
-        let gone = |why: &str| Fail::failed(format_args!("node {node}: {why}"));
+    pub async fn ask(&self, node: u32, body: Ask) -> Result<Answer> {
+        let gone = |why: &str| DemoError::failed(format_args!("node {node}: {why}"));
         let link = self.links.lock().get(&node).cloned().ok_or_else(|| gone("not connected"))?;
         let call_id = self.call.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
@@ -188,14 +177,11 @@ impl Rogue {
     }
 
     /// Announces an intent to nodes. Returns their first-seen acknowledgements and any refusals.
-    ///
-    /// # Errors
-    /// A node does not answer.
     pub async fn announce(
         &self,
         nodes: &[u32],
         intent: &[u8],
-    ) -> Result<(Vec<Vec<u8>>, BTreeMap<u32, Failure>), Fail> {
+    ) -> Result<(Vec<Vec<u8>>, BTreeMap<u32, Failure>)> {
         let mut receipts = Vec::new();
         let mut refusals = BTreeMap::new();
         for node in nodes {
@@ -214,15 +200,12 @@ impl Rogue {
 
     /// Shows nodes the approvals of an announced intent, which starts its delay. Nodes ignore an
     /// invalid approval.
-    ///
-    /// # Errors
-    /// A node does not answer.
     pub async fn forward_approvals(
         &self,
         nodes: &[u32],
         intent: &[u8],
         approvals: &[SignedStatement],
-    ) -> Result<(), Fail> {
+    ) -> Result<()> {
         for approval in approvals {
             let announce = Announce {
                 signed_intent: intent.to_vec().into(),
@@ -237,9 +220,6 @@ impl Rogue {
     }
 
     /// Asks nodes for their shares of one signature, using fresh, unmodified commitments from them.
-    ///
-    /// # Errors
-    /// A node does not respond, or responds with neither a share nor a refusal.
     pub async fn sign(
         &self,
         nodes: &[u32],
@@ -247,7 +227,7 @@ impl Rogue {
         intent: &[u8],
         approvals: &[SignedStatement],
         receipts: &[Vec<u8>],
-    ) -> Result<BTreeMap<u32, Reaction>, Fail> {
+    ) -> Result<BTreeMap<u32, Reaction>> {
         let (key_id, epoch) = key;
         let mut commitments = Vec::new();
         for node in nodes {
@@ -257,7 +237,7 @@ impl Rogue {
                 Answer::Commitments(found) => {
                     let first = found.envelopes.into_iter().next();
                     commitments.push(first.ok_or_else(|| {
-                        Fail::failed(format_args!("node {node} returned no commitment"))
+                        DemoError::failed(format_args!("node {node} returned no commitment"))
                     })?);
                 }
                 other => return Err(unexpected(*node, &other)),
@@ -266,8 +246,8 @@ impl Rogue {
 
         let sign = Sign {
             signed_intent: intent.to_vec().into(),
-            approvals: approvals.iter().map(|a| a.encode().into()).collect(),
-            receipts: receipts.iter().map(|r| r.clone().into()).collect(),
+            approvals: approvals.iter().map(|approval| approval.encode().into()).collect(),
+            receipts: receipts.iter().map(|receipt| receipt.clone().into()).collect(),
             epoch,
             attempt: 1,
             commitments,
@@ -306,10 +286,12 @@ impl Drop for Rogue {
     }
 }
 
-fn unexpected(node: u32, answer: &Answer) -> Fail {
+fn unexpected(node: u32, answer: &Answer) -> DemoError {
     match answer {
-        Answer::Failure(failure) => Fail::failed(format_args!("node {node}: {}", failure.message)),
-        _ => Fail::failed(format_args!("node {node} sent an unexpected response")),
+        Answer::Failure(failure) => {
+            DemoError::failed(format_args!("node {node}: {}", failure.message))
+        }
+        _ => DemoError::failed(format_args!("node {node} sent an unexpected response")),
     }
 }
 
@@ -377,7 +359,7 @@ async fn serve(
     frames: mpsc::Sender<Result<CoordinatorFrame, Status>>,
     links: &Links,
 ) -> Result<(), Status> {
-    let Some(Answer::Hello(hello)) = from_node.message().await?.and_then(|f| f.body) else {
+    let Some(Answer::Hello(hello)) = from_node.message().await?.and_then(|frame| frame.body) else {
         return Err(Status::invalid_argument("the first frame is not a hello"));
     };
 
@@ -388,7 +370,8 @@ async fn serve(
         ..Default::default()
     };
     frames.send(Ok(challenge)).await.map_err(|_| Status::cancelled("gone"))?;
-    let Some(Answer::HelloProof(_)) = from_node.message().await?.and_then(|f| f.body) else {
+    let Some(Answer::HelloProof(_)) = from_node.message().await?.and_then(|frame| frame.body)
+    else {
         return Err(Status::invalid_argument("the second frame is not a proof"));
     };
 

@@ -1,16 +1,19 @@
 //! An approver who signs with `ssh-keygen`, as the owner of a hardware key would.
 
 use std::{
+    fs::File,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
+use quorate_io::bounded::{KEY_FILE, read_text};
+use quorate_node_cli::disk::write_new;
 use quorate_policy::{
     credential::CredentialKey,
-    statement::{SignedStatement, Statement},
+    statement::{Signature, SignedStatement, Statement},
 };
 
-use crate::{disk, fail::Fail, ssh_key};
+use crate::{DemoError, Result};
 
 /// A key pair made by `ssh-keygen`.
 #[derive(Clone, Debug)]
@@ -22,7 +25,7 @@ pub(super) struct SshKey {
 
 impl SshKey {
     /// Generates a key pair. Returns `None` if `ssh-keygen` is unavailable or fails.
-    pub(super) fn generate(path: &Path) -> Result<Option<Self>, Fail> {
+    pub(super) fn generate(path: &Path) -> Result<Option<Self>> {
         let made = Command::new("ssh-keygen")
             .args(["-q", "-t", "ed25519", "-N", "", "-C", "demo", "-f"])
             .arg(path)
@@ -30,17 +33,31 @@ impl SshKey {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .status();
-        match made {
-            Ok(status) if status.success() => {}
-            Ok(_) | Err(_) => return Ok(None),
+        if !made.is_ok_and(|status| status.success()) {
+            return Ok(None);
         }
-        let public = ssh_key::public_key(&path.with_extension("pub"))?;
+
+        let public = read_text(&path.with_extension("pub"), KEY_FILE).map_err(DemoError::failed)?;
+        let public = CredentialKey::parse("ssh", public.trim()).map_err(DemoError::invalid)?;
         Ok(Some(Self { path: path.to_owned(), public }))
     }
 
     /// Writes the statement's body to a file and has `ssh-keygen` sign it.
-    pub(super) fn sign(&self, statement: &Statement, body: &Path) -> Result<SignedStatement, Fail> {
-        disk::write_new(body, &statement.render())?;
-        ssh_key::sign(&self.path, statement)
+    pub(super) fn sign(&self, statement: &Statement, file: &Path) -> Result<SignedStatement> {
+        let body = statement.render();
+        write_new(file, &body)?;
+
+        let output = Command::new("ssh-keygen")
+            .args(["-q", "-Y", "sign", "-n", "quorate", "-f"])
+            .arg(&self.path)
+            .stdin(File::open(file).map_err(DemoError::failed)?)
+            .stderr(Stdio::inherit())
+            .output()
+            .map_err(|error| DemoError::failed(format_args!("cannot run ssh-keygen: {error}")))?;
+        if !output.status.success() {
+            return Err(DemoError::invalid(format_args!("ssh-keygen failed ({})", output.status)));
+        }
+        let signature = Signature::Ssh(String::from_utf8_lossy(&output.stdout).into_owned());
+        SignedStatement::new(body, signature).map_err(DemoError::invalid)
     }
 }

@@ -12,6 +12,10 @@ use std::time::{Duration, Instant};
 
 use ed25519_dalek::SigningKey;
 use quorate_client::{Ask, Client, Error, Order, Prepared, Released, Retry, State};
+use quorate_founding::{
+    people,
+    sample::{self, SampleWallet},
+};
 use quorate_policy::{
     approval::Decision,
     chain::Asset,
@@ -24,10 +28,8 @@ use super::{
     ssh::SshKey,
 };
 use crate::{
-    fail::Fail,
+    DemoError, Result,
     local::{Key, LocalCluster},
-    people,
-    sample::{self, SampleWallet},
     transactions::solana::transfer,
 };
 
@@ -59,7 +61,7 @@ pub(super) async fn run(
     cluster: &mut LocalCluster,
     report: &mut Report,
     has_budget: bool,
-) -> Result<(), Fail> {
+) -> Result<()> {
     cluster.start().await?;
     report.check_and_show(
         "cluster-up",
@@ -89,7 +91,9 @@ pub(super) async fn run(
     report.title("Installing a policy signed by two governors");
     let ssh = SshKey::generate(&cluster.layout().people().join("carol-ssh"))?;
     let mut sample = policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref());
-    sample.wallets.extend(tron::is_supported().then(|| tron::wallet(&ecdsa)));
+    if tron::is_supported() {
+        sample.wallets.push(tron::wallet(&ecdsa));
+    }
     let mut text = policy_text(&sample);
     if has_budget {
         text.push_str(&budget::tables(cluster, &key)?);
@@ -111,7 +115,7 @@ pub(super) async fn run(
         ));
         report.wallet(&wallet);
     }
-    let initiator = people::read_key(&cluster.layout().initiator_key())?;
+    let initiator = cluster.initiator()?;
     let mut story = Story { cluster, report, client, initiator, key, taproot, ssh, payments: 0 };
 
     story
@@ -138,7 +142,7 @@ pub(super) async fn run(
     story.freeze().await?;
     story.node_killed().await?;
     story.rest_without_a_node().await?;
-    story.hostile().await
+    story.takeover().await
 }
 
 pub(super) fn policy(
@@ -169,7 +173,7 @@ pub(super) fn policy(
 }
 
 /// Creates the keys that [`policy`] takes.
-pub(super) async fn create_keys(cluster: &LocalCluster) -> Result<[Key; 3], Fail> {
+pub(super) async fn create_keys(cluster: &LocalCluster) -> Result<[Key; 3]> {
     Ok([
         cluster.create_key(WALLET).await?,
         cluster.create_key_of("ecdsa", "ecdsa").await?,
@@ -177,10 +181,7 @@ pub(super) async fn create_keys(cluster: &LocalCluster) -> Result<[Key; 3], Fail
     ])
 }
 
-pub(super) async fn install(
-    cluster: &LocalCluster,
-    sample: &sample::Sample,
-) -> Result<PolicyHash, Fail> {
+pub(super) async fn install(cluster: &LocalCluster, sample: &sample::Sample) -> Result<PolicyHash> {
     cluster.install_text(sample, &policy_text(sample)).await
 }
 
@@ -205,7 +206,7 @@ pub(super) fn policy_text(sample: &sample::Sample) -> String {
 
 impl Story<'_> {
     /// Prints the transaction summary that approvers see.
-    async fn review(&self, prepared: &Prepared) -> Result<quorate_client::Review, Fail> {
+    async fn review(&self, prepared: &Prepared) -> Result<quorate_client::Review> {
         let review = self.client.review_with_readings(prepared.id()).await?;
         if let Some(readings) = review.readings() {
             self.report.say(&readings.summary());
@@ -222,7 +223,7 @@ impl Story<'_> {
         name: &str,
         to: [u8; 32],
         lamports: u64,
-    ) -> Result<(Vec<u8>, Prepared), Fail> {
+    ) -> Result<(Vec<u8>, Prepared)> {
         self.payments = self.payments.saturating_add(1);
         let raw = transfer(self.key.solana()?, to, lamports, [self.payments; 32])?;
         let order = Order::new(WALLET, raw.clone(), name, sample::INITIATOR);
@@ -231,12 +232,7 @@ impl Story<'_> {
     }
 
     /// Makes a payment that needs no approval.
-    async fn small(
-        &mut self,
-        name: &'static str,
-        what: &str,
-        lamports: u64,
-    ) -> Result<Released, Fail> {
+    async fn small(&mut self, name: &'static str, what: &str, lamports: u64) -> Result<Released> {
         self.report.title(what);
         let started = Instant::now();
         let (raw, prepared) = self.order(name, EXCHANGE, lamports).await?;
@@ -251,7 +247,7 @@ impl Story<'_> {
         Ok(end)
     }
 
-    async fn large(&mut self) -> Result<(), Fail> {
+    async fn large(&mut self) -> Result<()> {
         self.report.title(
             "5 SOL needs 2 of 3 approvals and a 3-second delay, in which any approver can object",
         );
@@ -284,7 +280,7 @@ impl Story<'_> {
         self.client.decide(prepared.id(), &second).await?;
         // Long enough for signing to finish if the delay were not enforced.
         tokio::time::sleep(Duration::from_millis(500)).await;
-        let (held, said) = match self.client.fetch(prepared.id()).await {
+        let (is_delayed, detail) = match self.client.fetch(prepared.id()).await {
             Err(error @ Error::Ask(Ask::Approvals { .. })) => (true, format!("{how}; {error}")),
             // On a busy machine this check can come after the delay.
             Ok(_) | Err(Error::Retry(Retry::Deadline { .. }))
@@ -295,7 +291,7 @@ impl Story<'_> {
             Ok(_) => (false, format!("{how}, but it was signed before the delay ended")),
             Err(error) => (false, format!("{how}; {error}")),
         };
-        self.report.check("large-locked", held, said);
+        self.report.check("large-locked", is_delayed, detail);
 
         let end = self.client.wait(prepared.id(), TIMEOUT).await?;
         let waited = approved.elapsed();
@@ -314,8 +310,8 @@ impl Story<'_> {
         person: &str,
         credential: &str,
         review: &quorate_client::Review,
-    ) -> Result<Statement, Fail> {
-        let common = people::common(self.cluster.id(), person, credential)?;
+    ) -> Result<Statement> {
+        let common = people::statement_header(self.cluster.id(), person, credential)?;
         Ok(review.statement(common, Decision::Approve))
     }
 
@@ -323,7 +319,7 @@ impl Story<'_> {
     fn second_approval(
         &self,
         review: &quorate_client::Review,
-    ) -> Result<(SignedStatement, &'static str), Fail> {
+    ) -> Result<(SignedStatement, &'static str)> {
         match &self.ssh {
             Some(ssh) => {
                 let statement = self.approval("carol", "ssh", review)?;
@@ -341,12 +337,7 @@ impl Story<'_> {
     }
 
     /// Submits a payment that must be denied.
-    async fn denied(
-        &mut self,
-        name: &'static str,
-        to: [u8; 32],
-        lamports: u64,
-    ) -> Result<(), Fail> {
+    async fn denied(&mut self, name: &'static str, to: [u8; 32], lamports: u64) -> Result<()> {
         let started = Instant::now();
         let (raw, prepared) = self.order(name, to, lamports).await?;
         self.refusal(name, CHAIN, raw, &prepared, started).await
@@ -360,7 +351,7 @@ impl Story<'_> {
         raw: Vec<u8>,
         prepared: &Prepared,
         started: Instant,
-    ) -> Result<(), Fail> {
+    ) -> Result<()> {
         let end = match self.client.submit(prepared).await {
             Ok(status) if status.state == State::Announced => {
                 Err(Ask::Approvals { needs: status.needs.unwrap_or_default() }.into())
@@ -372,7 +363,7 @@ impl Story<'_> {
             Ok(_) => self.report.check(name, false, "signed, but should have been denied"),
             Err(error) => {
                 let is_pending = matches!(error, Error::Ask(Ask::Approvals { .. }));
-                let why = denial(&error).ok_or_else(|| Fail::from(error))?;
+                let why = denial(&error).ok_or_else(|| DemoError::from(error))?;
                 self.report.refused(name, chain, &raw, prepared, &why, started);
                 self.report.check(name, !is_pending, why);
             }
@@ -380,23 +371,23 @@ impl Story<'_> {
         Ok(())
     }
 
-    async fn over_limit(&mut self) -> Result<(), Fail> {
+    async fn over_limit(&mut self) -> Result<()> {
         self.report.title("Another 7 SOL would exceed the limit of 12 SOL in 24 hours");
         self.denied("over-limit", EXCHANGE, 7 * SOL).await?;
         self.report.summary("another 7 SOL would exceed the limit of 12 SOL: denied");
         Ok(())
     }
 
-    async fn not_listed(&mut self) -> Result<(), Fail> {
+    async fn not_listed(&mut self) -> Result<()> {
         self.report.title("0.1 SOL to an address that is not on the allow-list");
         self.denied("not-on-allow-list", UNLISTED, SOL / 10).await?;
         self.report.summary("0.1 SOL to an unlisted address: denied");
         Ok(())
     }
 
-    async fn freeze(&mut self) -> Result<(), Fail> {
+    async fn freeze(&mut self) -> Result<()> {
         self.report.heading("One person can freeze all signing; unfreezing takes two");
-        let common = people::common(self.cluster.id(), "bob", sample::CREDENTIAL)?;
+        let common = self.cluster.header("bob")?;
         let freeze = self.cluster.sign("bob", &Statement::Freeze(Freeze { common }))?;
         let state = self.client.freeze(&freeze).await?;
         self.report.check("freeze", state.frozen, "bob alone froze the cluster");
@@ -406,17 +397,14 @@ impl Story<'_> {
         let mut statements = Vec::new();
         // Without the signature of bob, who froze, signing would resume only after an hour.
         for person in ["alice", "bob"] {
-            let common = people::common(self.cluster.id(), person, sample::CREDENTIAL)?;
+            let common = self.cluster.header(person)?;
             statements.push(self.cluster.sign(person, &Statement::Unfreeze(Unfreeze { common }))?);
         }
         let alone = self.client.unfreeze(statements.get(..1).unwrap_or_default()).await;
-        let still = match &alone {
-            Ok(state) => state.frozen,
-            Err(_) => true,
-        };
+        let is_frozen = alone.map_or(true, |state| state.frozen);
         self.report.check_and_show(
             "unfreeze-needs-quorum",
-            still,
+            is_frozen,
             "alice alone cannot unfreeze it",
         );
         let state = self.client.unfreeze(&statements).await?;
@@ -426,7 +414,7 @@ impl Story<'_> {
         Ok(())
     }
 
-    async fn node_killed(&mut self) -> Result<(), Fail> {
+    async fn node_killed(&mut self) -> Result<()> {
         self.report.heading("Killing node 3 (SIGKILL)");
         self.cluster.crash_node(3)?;
         let end =
@@ -440,7 +428,7 @@ impl Story<'_> {
         Ok(())
     }
 
-    fn approvals(&self, review: &quorate_client::Review) -> Result<Vec<SignedStatement>, Fail> {
+    fn approvals(&self, review: &quorate_client::Review) -> Result<Vec<SignedStatement>> {
         ["alice", "bob"]
             .into_iter()
             .map(|person| {

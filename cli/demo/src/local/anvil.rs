@@ -3,6 +3,7 @@
 mod token;
 
 use std::{
+    env,
     fs::File,
     path::{Path, PathBuf},
     process::{Command, Stdio},
@@ -11,27 +12,31 @@ use std::{
 
 use alloy_primitives::{Address, U256, hex};
 use quorate_http::{Caller, Target};
+use quorate_node_cli::fail::{Exit, Fail};
 use serde_json::{Value, json};
 
 use super::{POLL_INTERVAL, Process, TIMEOUT, free_address};
-use crate::fail::{Exit, Fail};
+use crate::{DemoError, Result};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the path of `anvil`: `$QUORATE_ANVIL`, or else the one on the `PATH`.
 #[must_use]
 pub fn find_anvil() -> Option<PathBuf> {
-    std::env::var_os("QUORATE_ANVIL").filter(|it| !it.is_empty()).map(PathBuf::from).or_else(|| {
-        let path = std::env::var_os("PATH")?;
-        std::env::split_paths(&path).map(|dir| dir.join("anvil")).find(|file| file.is_file())
-    })
+    if let Some(path) = env::var_os("QUORATE_ANVIL")
+        && !path.is_empty()
+    {
+        return Some(path.into());
+    }
+    env::split_paths(&env::var_os("PATH")?).map(|dir| dir.join("anvil")).find(|file| file.is_file())
 }
 
 /// Like [`find_anvil`], with an error that says how to get it.
-pub(crate) fn require_anvil() -> Result<PathBuf, Fail> {
+pub(crate) fn require_anvil() -> Result<PathBuf> {
     find_anvil().ok_or_else(|| {
         Fail::new(Exit::Unavailable, "anvil was not found")
             .hint("install Foundry, or set QUORATE_ANVIL to the path of anvil")
+            .into()
     })
 }
 
@@ -46,20 +51,19 @@ pub struct Anvil {
 
 impl Anvil {
     /// Starts it on a loopback port, and waits until it answers.
-    ///
-    /// # Errors
-    /// It does not start.
-    pub async fn start(executable: &Path, log: &Path) -> Result<Self, Fail> {
+    pub async fn start(executable: &Path, log: &Path) -> Result<Self> {
         let address = free_address()?;
         let mut command = Command::new(executable);
         command.args(["--host", "127.0.0.1", "--port", &address.port().to_string(), "--quiet"]);
         command.args(["--slots-in-an-epoch", "1", "--block-time", "1", "--mixed-mining"]);
-        let file = File::create(log).map_err(|error| Fail::write(log, &error))?;
+        let file = File::create(log).map_err(|error| DemoError::write(log, &error))?;
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file);
         let process = Process::of_command(&mut command, "anvil".to_owned(), log)?;
+
         let url = format!("http://{address}");
         let caller = Target::new(&url, None).and_then(|target| Caller::new(target, CALL_TIMEOUT));
-        let mut anvil = Self { process, url, caller: caller.map_err(Fail::failed)? };
+        let mut anvil = Self { process, url, caller: caller.map_err(DemoError::failed)? };
+
         let started = Instant::now();
         while let Err(fail) = anvil.call("eth_chainId", json!([])).await {
             anvil.process.check()?;
@@ -78,12 +82,10 @@ impl Anvil {
     }
 
     /// Makes a JSON-RPC call.
-    ///
-    /// # Errors
-    /// It fails or returns an error.
-    pub async fn call(&self, method: &str, params: Value) -> Result<Value, Fail> {
-        let failed =
-            |cause: &dyn std::fmt::Display| Fail::failed(format_args!("anvil: {method}: {cause}"));
+    pub async fn call(&self, method: &str, params: Value) -> Result<Value> {
+        let failed = |cause: &dyn std::fmt::Display| {
+            DemoError::failed(format_args!("anvil: {method}: {cause}"))
+        };
         let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
         let answer = self.caller.post(&[], request.to_string().into_bytes()).await;
         let body = answer.map_err(|error| failed(&error))?.body;
@@ -93,54 +95,36 @@ impl Anvil {
     }
 
     /// Like [`Self::call`], for a result that is a number.
-    ///
-    /// # Errors
-    /// Also if it is not one.
-    pub async fn number(&self, method: &str, params: Value) -> Result<U256, Fail> {
+    pub async fn number(&self, method: &str, params: Value) -> Result<U256> {
         let result = self.call(method, params).await?;
         let number = result.as_str().and_then(|text| text.parse().ok());
-        number.ok_or_else(|| Fail::failed(format_args!("anvil: {method} returned {result}")))
+        number.ok_or_else(|| DemoError::failed(format_args!("anvil: {method} returned {result}")))
     }
 
     /// Mines a block every second, or stops mining.
-    ///
-    /// # Errors
-    /// The call fails.
-    pub async fn set_mining(&self, is_on: bool) -> Result<(), Fail> {
+    pub async fn set_mining(&self, is_on: bool) -> Result<()> {
         self.call("evm_setIntervalMining", json!([u8::from(is_on)])).await.map(drop)
     }
 
     /// Sets an account's balance in wei.
-    ///
-    /// # Errors
-    /// The call fails.
-    pub async fn set_coins(&self, account: &str, wei: u128) -> Result<(), Fail> {
+    pub async fn set_coins(&self, account: &str, wei: u128) -> Result<()> {
         self.call("anvil_setBalance", json!([account, format!("{wei:#x}")])).await.map(drop)
     }
 
     /// Puts the test token's code at an address.
-    ///
-    /// # Errors
-    /// The call fails.
-    pub async fn install_token(&self, token: &str) -> Result<(), Fail> {
+    pub async fn install_token(&self, token: &str) -> Result<()> {
         let code = hex::encode_prefixed(token::code());
         self.call("anvil_setCode", json!([token, code])).await.map(drop)
     }
 
     /// Sets an account's balance of the test token.
-    ///
-    /// # Errors
-    /// The call fails.
-    pub async fn set_tokens(&self, token: &str, account: &str, units: u64) -> Result<(), Fail> {
+    pub async fn set_tokens(&self, token: &str, account: &str, units: u64) -> Result<()> {
         let params = json!([token, storage_slot(account)?, format!("0x{units:064x}")]);
         self.call("anvil_setStorageAt", params).await.map(drop)
     }
 
     /// Returns an account's balance of the test token.
-    ///
-    /// # Errors
-    /// The call fails.
-    pub async fn tokens(&self, token: &str, account: &str) -> Result<u64, Fail> {
+    pub async fn tokens(&self, token: &str, account: &str) -> Result<u64> {
         let units =
             self.number("eth_getStorageAt", json!([token, storage_slot(account)?, "latest"]));
         Ok(units.await?.saturating_to())
@@ -156,7 +140,7 @@ impl Anvil {
     }
 }
 
-fn storage_slot(account: &str) -> Result<String, Fail> {
-    let address = account.parse::<Address>().map_err(Fail::invalid)?;
+fn storage_slot(account: &str) -> Result<String> {
+    let address = account.parse::<Address>().map_err(DemoError::invalid)?;
     Ok(address.into_word().to_string())
 }

@@ -2,9 +2,10 @@
 //! first.
 
 use quorate_client::{Client, Options};
+use quorate_founding::layout::coordinator_name;
 
 use super::{LocalCluster, Process};
-use crate::{fail::Fail, layout::coordinator_name};
+use crate::{DemoError, Result};
 
 impl LocalCluster {
     /// Returns the number of coordinators.
@@ -15,18 +16,12 @@ impl LocalCluster {
     }
 
     /// Starts the first coordinator.
-    ///
-    /// # Errors
-    /// The process cannot be started.
-    pub fn start_coordinator(&mut self) -> Result<(), Fail> {
+    pub fn start_coordinator(&mut self) -> Result<()> {
         self.start_coordinator_at(1)
     }
 
     /// Starts the coordinator with this number.
-    ///
-    /// # Errors
-    /// The process cannot be started.
-    pub fn start_coordinator_at(&mut self, number: u16) -> Result<(), Fail> {
+    pub fn start_coordinator_at(&mut self, number: u16) -> Result<()> {
         let layout = &self.made.layout;
         let process = Process::start(
             &self.executable,
@@ -40,42 +35,34 @@ impl LocalCluster {
     }
 
     /// Kills the first coordinator with SIGKILL.
-    ///
-    /// # Errors
-    /// The coordinator is not running.
-    pub fn crash_coordinator(&mut self) -> Result<(), Fail> {
+    pub fn crash_coordinator(&mut self) -> Result<()> {
         self.crash_coordinator_at(1)
     }
 
     /// Kills the coordinator with this number with SIGKILL.
-    ///
-    /// # Errors
-    /// The coordinator is not running.
-    pub fn crash_coordinator_at(&mut self, number: u16) -> Result<(), Fail> {
+    pub fn crash_coordinator_at(&mut self, number: u16) -> Result<()> {
         match self.coordinators.remove(&number) {
             Some(process) => process.crash(),
-            None => {
-                Err(Fail::failed(format_args!("the {} is not running", coordinator_name(number))))
-            }
+            None => Err(DemoError::failed(format_args!(
+                "the {} is not running",
+                coordinator_name(number)
+            ))),
         }
     }
 
     /// Connects with the `client` or the `operator` identity to the coordinator with this number.
-    ///
-    /// # Errors
-    /// The coordinator does not exist or is unreachable.
-    pub async fn client_at(&self, number: u16, identity: &str) -> Result<Client, Fail> {
+    pub async fn client_at(&self, number: u16, identity: &str) -> Result<Client> {
         let mut numbered = (1..).zip(self.made.cluster.coordinator.addresses());
         let (_, address) = numbered
-            .find(|(it, _)| *it == number)
-            .ok_or_else(|| Fail::failed(format_args!("there is no coordinator {number}")))?;
+            .find(|(listed, _)| *listed == number)
+            .ok_or_else(|| DemoError::failed(format_args!("there is no coordinator {number}")))?;
         let mut options = Options::beside(&self.layout().cluster(), identity);
         options.coordinator = Some(address.to_owned());
         Ok(Client::connect(&options).await?)
     }
 
     /// Returns the number of connected nodes for each running coordinator.
-    pub(super) async fn seen(&self) -> Result<Vec<usize>, Fail> {
+    pub(super) async fn count_connected(&self) -> Result<Vec<usize>> {
         let mut clients = Vec::new();
         if self.coordinators() == 1 {
             clients.push(self.client("client").await?);
@@ -84,12 +71,13 @@ impl LocalCluster {
                 clients.push(self.client_at(*number, "client").await?);
             }
         }
-        let mut seen = Vec::new();
+
+        let mut counts = Vec::new();
         for client in clients {
             let info = client.cluster_info().await?;
-            seen.push(info.nodes.iter().filter(|node| node.connected).count());
+            counts.push(info.nodes.iter().filter(|node| node.connected).count());
         }
-        Ok(seen)
+        Ok(counts)
     }
 
     /// The process id of the first coordinator, if it runs.

@@ -3,8 +3,12 @@
 use std::path::PathBuf;
 
 use prost::Message as _;
-use quorate_client::ceremony::{self, Change};
+use quorate_client::{
+    Client,
+    ceremony::{self, Change},
+};
 use quorate_core::identity::ExchangeKey;
+use quorate_founding::authority::ClusterDir;
 use quorate_node_cli::{
     args::{RecoverArgs, StoreCommand},
     backup::file::BackupFile,
@@ -20,7 +24,7 @@ use quorate_proto::{
 use quorate_signer_node::{Config, backup::Secrets};
 
 use super::LocalCluster;
-use crate::{bounded, fail::Fail, people, sample};
+use crate::{DemoError, Result};
 
 /// The outcome of a key operation.
 #[derive(Debug)]
@@ -41,83 +45,69 @@ impl Ended {
     /// Describes the final state, with any failures.
     #[must_use]
     pub fn why(&self) -> String {
-        let whole = self.status.failure.iter();
-        let keys = self.status.keys.iter().filter_map(|key| key.failure.as_ref());
-        let said: Vec<&str> = whole.chain(keys).map(|f| f.message.as_str()).collect();
-        format!("{} {}{}", self.status.state, said.join("; "), self.status.missing.join(", "))
+        let OrderStatus { state, failure, keys, missing, .. } = &self.status;
+        let failures = failure.iter().chain(keys.iter().filter_map(|key| key.failure.as_ref()));
+        let messages: Vec<&str> = failures.map(|failure| failure.message.as_str()).collect();
+        format!("{state} {}{}", messages.join("; "), missing.join(", "))
     }
 }
 
 impl LocalCluster {
     /// Reads the current cluster file.
-    ///
-    /// # Errors
-    /// The file is unreadable or invalid.
-    pub fn read(&self) -> Result<ClusterFile, Fail> {
-        let bytes = bounded::read(&self.layout().cluster(), bounded::CONFIG_FILE)?;
-        ClusterFile::parse(&bytes).map_err(Fail::invalid)
+    pub fn read(&self) -> Result<ClusterFile> {
+        Ok(ClusterDir::open(self.layout().root())?.cluster)
     }
 
     /// Loads a node's configuration.
-    ///
-    /// # Errors
-    /// The file is unreadable or invalid.
-    pub fn config(&self, index: u16) -> Result<Config, Fail> {
-        Config::load(&self.layout().node_config(index)).map_err(Fail::invalid)
+    pub fn config(&self, index: u16) -> Result<Config> {
+        Config::load(&self.layout().node_config(index)).map_err(DemoError::invalid)
     }
 
     /// Deletes a node's store to simulate a lost disk.
-    ///
-    /// # Errors
-    /// It cannot be deleted.
-    pub fn lose_store(&self, index: u16) -> Result<(), Fail> {
+    pub fn lose_store(&self, index: u16) -> Result<()> {
         lose(&self.layout().node(index).join("node.db"))
     }
 
     /// Deletes the coordinator's store.
-    ///
-    /// # Errors
-    /// It cannot be deleted.
-    pub fn lose_coordinator_store(&self) -> Result<(), Fail> {
+    pub fn lose_coordinator_store(&self) -> Result<()> {
         lose(&self.layout().coordinator().join("coordinator.db"))
     }
 
     /// Has the sample governors in `who` authorise new shares for `keys`, and waits for the
     /// outcome.
-    ///
-    /// # Errors
-    /// The key operation is refused.
-    pub async fn reshare(
-        &self,
-        keys: &[&str],
-        change: &Change,
-        who: &[&str],
-    ) -> Result<Ended, Fail> {
+    pub async fn reshare(&self, keys: &[&str], change: &Change, who: &[&str]) -> Result<Ended> {
         let operator = self.client("operator").await?;
         let mut infos = Vec::new();
         for name in keys {
             infos.push(operator.key(name).await?);
         }
-        let matter = KeyOperation::Reshare(ceremony::draft(&self.read()?, &infos, change)?);
+        let operation = KeyOperation::Reshare(ceremony::draft(&self.read()?, &infos, change)?);
+        let status = self.run_key_operation(&operator, &operation, who).await?;
+        Ok(Ended { lines: operation.lines(), status })
+    }
+
+    /// Has these sample governors authorise a key operation, and returns its final status.
+    pub(crate) async fn run_key_operation(
+        &self,
+        operator: &Client,
+        operation: &KeyOperation,
+        governors: &[&str],
+    ) -> Result<OrderStatus> {
         let mut statements = Vec::new();
-        for person in who {
-            let common = people::common(self.id(), person, sample::CREDENTIAL)?;
-            statements.push(self.sign(person, &matter.clone().statement(common))?);
+        for person in governors {
+            statements.push(self.sign(person, &operation.clone().statement(self.header(person)?))?);
         }
-        let mut status = operator.submit_order(&statements, false).await?;
+        let status = operator.submit_order(&statements, false).await?;
         if status.is(OperationState::Running) {
-            status = operator.watch_order(matter.request(), |_| ()).await?;
+            return Ok(operator.watch_order(operation.request(), |_| ()).await?);
         }
-        Ok(Ended { lines: matter.lines(), status })
+        Ok(status)
     }
 
     /// Backs up all shares of a node, encrypted to one recovery key.
-    ///
-    /// # Errors
-    /// Its store cannot be read.
-    pub fn back_up(&self, node: u16, recipient: [u8; 32]) -> Result<Vec<String>, Fail> {
+    pub fn back_up(&self, node: u16, recipient: [u8; 32]) -> Result<Vec<String>> {
         let secrets =
-            quorate_signer_node::backup::export(&self.config(node)?).map_err(Fail::failed)?;
+            quorate_signer_node::backup::export(&self.config(node)?).map_err(DemoError::failed)?;
         let made = time::format_utc(now_ms()?);
         secrets
             .keys
@@ -131,10 +121,7 @@ impl LocalCluster {
     }
 
     /// Recreates a node's store from the backups of its keys.
-    ///
-    /// # Errors
-    /// A backup fails verification, or the store already exists.
-    pub fn restore(&self, node: u16, files: &[String], key: &ExchangeKey) -> Result<(), Fail> {
+    pub fn restore(&self, node: u16, files: &[String], key: &ExchangeKey) -> Result<()> {
         let cluster = self.read()?;
         let mut secrets: Option<Secrets> = None;
         for text in files {
@@ -147,8 +134,9 @@ impl LocalCluster {
                 }
             }
         }
-        let secrets = secrets.ok_or_else(|| Fail::failed("no backup of this node"))?;
-        quorate_signer_node::backup::restore(&self.config(node)?, &secrets).map_err(Fail::failed)
+        let secrets = secrets.ok_or_else(|| DemoError::failed("no backup of this node"))?;
+        quorate_signer_node::backup::restore(&self.config(node)?, &secrets)
+            .map_err(DemoError::failed)
     }
 }
 
@@ -160,14 +148,14 @@ pub(crate) struct GovernanceCopy {
 
 impl LocalCluster {
     /// Exports the governance records, and notes the hash of the policy in force.
-    pub(crate) async fn copy_governance(&self) -> Result<GovernanceCopy, Fail> {
+    pub(crate) async fn copy_governance(&self) -> Result<GovernanceCopy> {
         let operator = self.client("operator").await?;
         let export = self.layout().root().join("governance.records");
         let bytes = operator.records().await?.encode_to_vec();
-        std::fs::write(&export, bytes).map_err(|error| Fail::write(&export, &error))?;
+        std::fs::write(&export, bytes).map_err(|error| DemoError::write(&export, &error))?;
         let hash = operator.cluster_info().await?.policy.unwrap_or_default().hash;
         let hash =
-            hash.as_ref().try_into().map_err(|_| Fail::failed("the cluster has no policy"))?;
+            hash.as_ref().try_into().map_err(|_| DemoError::failed("the cluster has no policy"))?;
         Ok(GovernanceCopy { export, policy: PolicyHash::from_bytes(hash) })
     }
 
@@ -177,7 +165,7 @@ impl LocalCluster {
         nodes: &[u16],
         copy: &GovernanceCopy,
         lost: u16,
-    ) -> Result<(), Fail> {
+    ) -> Result<()> {
         for node in nodes {
             let command = StoreCommand::Recover(RecoverArgs {
                 files: vec![copy.export.clone()],
@@ -194,13 +182,13 @@ impl LocalCluster {
 }
 
 /// Deletes a SQLite database with its WAL and shared-memory files.
-fn lose(path: &std::path::Path) -> Result<(), Fail> {
+fn lose(path: &std::path::Path) -> Result<()> {
     for end in ["", "-wal", "-shm"] {
         let mut name = path.as_os_str().to_owned();
         name.push(end);
         match std::fs::remove_file(&name) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(Fail::write(path, &error));
+                return Err(DemoError::write(path, &error));
             }
             _ => {}
         }

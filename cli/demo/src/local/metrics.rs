@@ -1,18 +1,19 @@
 //! Metrics of a local cluster: assigns a port to each service and scrapes it.
 
-use std::{io, net::SocketAddr, path::Path};
+use std::{fmt::Display, net::SocketAddr, path::Path};
 
-use serde_json::json;
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
+use quorate_founding::layout::coordinator_name;
+use quorate_http::{
+    Target,
+    large::{caller_with_limit, get},
 };
+use serde_json::{Value, json};
 
 use super::{LocalCluster, TIMEOUT, append, free_address};
-use crate::fail::Fail;
+use crate::{DemoError, Result};
 
 /// Maximum size of a scrape, in bytes; more than any service produces.
-const MAX_BYTES: u64 = 4 << 20;
+const MAX_BYTES: usize = 4 << 20;
 
 /// Metrics addresses of a local cluster's services.
 #[derive(Clone, Debug)]
@@ -26,22 +27,20 @@ pub struct MetricsPorts {
 
 impl LocalCluster {
     /// Gives every service a loopback port for its metrics; takes effect at its next start.
-    ///
-    /// # Errors
-    /// There is no port, or a configuration cannot be written.
-    pub fn serve_metrics(&self) -> Result<MetricsPorts, Fail> {
+    pub fn serve_metrics(&self) -> Result<MetricsPorts> {
         let serve = |config: &Path| {
             let address = free_address()?;
             append(config, &format!("[metrics]\nlisten = \"{address}\"\n"))?;
             Ok(address)
         };
-        let (layout, nodes) = (self.layout(), self.indexes());
+
+        let layout = self.layout();
         let coordinators =
-            (1..=self.coordinators()).map(|it| serve(&layout.coordinator_config_at(it)));
-        let nodes = nodes.iter().map(|it| serve(&layout.node_config(*it)));
+            (1..=self.coordinators()).map(|number| serve(&layout.coordinator_config_at(number)));
+        let nodes = self.indexes().into_iter().map(|index| serve(&layout.node_config(index)));
         Ok(MetricsPorts {
-            coordinators: coordinators.collect::<Result<_, Fail>>()?,
-            nodes: nodes.collect::<Result<_, Fail>>()?,
+            coordinators: coordinators.collect::<Result<_>>()?,
+            nodes: nodes.collect::<Result<_>>()?,
         })
     }
 }
@@ -54,37 +53,30 @@ impl MetricsPorts {
 
     /// Writes the addresses as a Prometheus `file_sd_configs` file, with each service's name as
     /// `instance`.
-    ///
-    /// # Errors
-    /// It cannot be written.
-    pub(crate) fn write_targets(&self, path: &Path) -> Result<(), Fail> {
-        let coordinators = (1..).map(crate::layout::coordinator_name);
-        let nodes = (1_u16..).map(|index| format!("node-{index}"));
-        let named =
-            (self.coordinators.iter().zip(coordinators)).chain(self.nodes.iter().zip(nodes));
-        let group = |(address, name): (&SocketAddr, String)| json!({"targets": [address.to_string()], "labels": {"instance": name}});
-        let text = format!("{:#}\n", json!(named.map(group).collect::<Vec<_>>()));
-        std::fs::write(path, text).map_err(|e| Fail::write(path, &e))
+    pub(crate) fn write_targets(&self, path: &Path) -> Result<()> {
+        let coordinators = self.coordinators.iter().zip((1..).map(coordinator_name));
+        let nodes = self.nodes.iter().zip((1_u16..).map(|index| format!("node-{index}")));
+        let groups: Value = coordinators
+            .chain(nodes)
+            .map(|(address, name)| json!({"targets": [address.to_string()], "labels": {"instance": name}}))
+            .collect();
+        let text = format!("{groups:#}\n");
+        std::fs::write(path, text).map_err(|error| DemoError::write(path, &error))
     }
 }
 
 /// Fetches the metrics of the service at a loopback address, in Prometheus text format.
-///
-/// # Errors
-/// The service does not respond, or the status is not 200.
-#[expect(clippy::disallowed_methods, reason = "`take` limits the read")]
-pub async fn scrape(address: SocketAddr) -> Result<String, Fail> {
-    let ask = async {
-        let mut tcp = TcpStream::connect(address).await?;
-        tcp.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
-        let mut answer = String::new();
-        tcp.take(MAX_BYTES).read_to_string(&mut answer).await?;
-        match answer.split_once("\r\n\r\n") {
-            Some((head, text)) if head.starts_with("HTTP/1.0 200 ") => Ok(text.to_owned()),
-            _ => Err(io::Error::other("unexpected HTTP response")),
-        }
+pub async fn scrape(address: SocketAddr) -> Result<String> {
+    let failed = |cause: &dyn Display| {
+        DemoError::failed(format_args!("cannot scrape metrics at {address}: {cause}"))
     };
-    let answer = tokio::time::timeout(TIMEOUT, ask).await;
-    let answer = answer.unwrap_or_else(|late| Err(late.into()));
-    answer.map_err(|e| Fail::failed(format_args!("cannot scrape metrics at {address}: {e}")))
+    let caller = Target::new(&format!("http://{address}/metrics"), None)
+        .and_then(|target| caller_with_limit(target, TIMEOUT, MAX_BYTES))
+        .map_err(|error| failed(&error))?;
+
+    let answer = get(&caller).await.map_err(|error| failed(&error))?;
+    if answer.status != 200 {
+        return Err(failed(&"unexpected HTTP response"));
+    }
+    String::from_utf8(answer.body.to_vec()).map_err(|error| failed(&error))
 }

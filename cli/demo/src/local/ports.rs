@@ -1,15 +1,15 @@
 //! Allocates loopback ports that stay free until a service starts, and across its restarts.
 
-use parking_lot::Mutex;
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr, UdpSocket},
     ops::Range,
 };
 
+use parking_lot::Mutex;
 use tokio::net::TcpSocket;
 
-use crate::fail::Fail;
+use crate::{DemoError, Result};
 
 /// Below the ephemeral range that the system uses for outgoing connections and port 0.
 const PORTS: Range<u16> = 10_000..20_000;
@@ -19,18 +19,12 @@ const PORTS: Range<u16> = 10_000..20_000;
 static CLAIMS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
 /// Returns an unused loopback address, reserved for the lifetime of this process.
-///
-/// # Errors
-/// No port is free.
-pub fn free_address() -> Result<SocketAddr, Fail> {
+pub fn free_address() -> Result<SocketAddr> {
     free_addresses(1)
 }
 
 /// Reserves `count` consecutive ports like [`free_address`] and returns the first address.
-///
-/// # Errors
-/// No such range is free.
-pub fn free_addresses(count: u16) -> Result<SocketAddr, Fail> {
+pub fn free_addresses(count: u16) -> Result<SocketAddr> {
     // Each process starts at a different port, because a cluster may outlive the process that
     // reserved its ports.
     let process = usize::try_from(std::process::id()).unwrap_or_default();
@@ -40,14 +34,15 @@ pub fn free_addresses(count: u16) -> Result<SocketAddr, Fail> {
         let row = (first..first.saturating_add(count)).map(claim);
         match row.collect::<io::Result<Vec<_>>>() {
             Ok(row) => {
-                let mut claims = CLAIMS.lock();
-                claims.extend(row);
+                CLAIMS.lock().extend(row);
                 return Ok(SocketAddr::from((Ipv4Addr::LOCALHOST, first)));
             }
             Err(error) => last = error,
         }
     }
-    Err(Fail::failed(format_args!("cannot find {count} consecutive free loopback ports: {last}")))
+    Err(DemoError::failed(format_args!(
+        "cannot find {count} consecutive free loopback ports: {last}"
+    )))
 }
 
 fn claim(port: u16) -> io::Result<UdpSocket> {

@@ -8,9 +8,10 @@ use std::{
 };
 
 use quorate_coordinator::store::Postgres;
+use quorate_node_cli::fail::{Exit, Fail};
 
 use super::free_address;
-use crate::fail::{Exit, Fail};
+use crate::{DemoError, Result};
 
 /// Timeout for server startup.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,10 +49,7 @@ fn programs() -> Option<PathBuf> {
 
 impl Server {
     /// Starts a server.
-    ///
-    /// # Errors
-    /// PostgreSQL is not installed, or does not start.
-    pub fn start() -> Result<Self, Fail> {
+    pub fn start() -> Result<Self> {
         let programs = programs().ok_or_else(|| {
             Fail::new(Exit::Unavailable, "PostgreSQL is not installed here").hint(
                 "install it (Debian: apt install postgresql), or name a database with --postgres",
@@ -69,8 +67,8 @@ impl Server {
         command.args(["-c", RUN, "sh"]).arg(programs);
         command.arg(port.to_string()).stdin(Stdio::piped());
         let child = command.stdout(Stdio::null()).spawn();
-        let mut child =
-            child.map_err(|e| Fail::failed(format_args!("cannot start PostgreSQL: {e}")))?;
+        let mut child = child
+            .map_err(|error| DemoError::failed(format_args!("cannot start PostgreSQL: {error}")))?;
 
         let mut server = Self {
             url: format!("postgres://quorate@127.0.0.1:{port}/postgres"),
@@ -87,16 +85,16 @@ impl Server {
         &self.url
     }
 
-    fn await_ready(&mut self) -> Result<(), Fail> {
+    fn await_ready(&mut self) -> Result<()> {
         let begun = Instant::now();
-        let address = Postgres::address(&self.url, None).map_err(Fail::failed)?;
+        let address = Postgres::address(&self.url, None).map_err(DemoError::failed)?;
         loop {
             let Err(error) = Postgres::open(&address) else {
                 return Ok(());
             };
             let stopped = !matches!(self.child.try_wait(), Ok(None));
             if stopped || begun.elapsed() > TIMEOUT {
-                return Err(Fail::failed(format_args!("PostgreSQL failed to start: {error}")));
+                return Err(DemoError::failed(format_args!("PostgreSQL failed to start: {error}")));
             }
             std::thread::sleep(Duration::from_millis(100));
         }

@@ -2,13 +2,15 @@
 
 use std::{
     fs::File,
-    io,
+    io::{self, Read as _, Seek as _, SeekFrom},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Stdio},
     time::{Duration, Instant},
 };
 
-use crate::fail::Fail;
+use quorate_node_cli::fail::Fail;
+
+use crate::{DemoError, Result};
 
 /// Timeout for a graceful stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,32 +33,29 @@ impl Process {
     /// Starts `executable ROLE run --config CONFIG`; its standard error is appended to `log`.
     ///
     /// With `may_outlive` the child gets no pipe, so [`release`](Self::release) can detach it.
-    ///
-    /// # Errors
-    /// The log cannot be opened or the process cannot be started.
     pub fn start(
         executable: &Path,
         role: &str,
         config: &Path,
         log: &Path,
         may_outlive: bool,
-    ) -> Result<Self, Fail> {
+    ) -> Result<Self> {
         Self::spawn(executable, [role, "run"], config, log, may_outlive)
     }
 
     /// Like [`Self::start`], with another subcommand in place of `run`.
-    pub(crate) fn spawn(
+    pub fn spawn(
         executable: &Path,
         [role, subcommand]: [&str; 2],
         config: &Path,
         log: &Path,
         may_outlive: bool,
-    ) -> Result<Self, Fail> {
+    ) -> Result<Self> {
         let file = File::options()
             .create(true)
             .append(true)
             .open(log)
-            .map_err(|e| Fail::write(log, &e))?;
+            .map_err(|error| DemoError::write(log, &error))?;
         let mut command = Command::new(executable);
         command.args([role, subcommand, "--config"]).arg(config).stdout(Stdio::null()).stderr(file);
         if may_outlive {
@@ -70,13 +69,12 @@ impl Process {
     }
 
     /// Starts any command that writes its errors to `log`.
-    pub(super) fn of_command(
-        command: &mut Command,
-        name: String,
-        log: &Path,
-    ) -> Result<Self, Fail> {
-        let mut child = command.spawn().map_err(|e| {
-            Fail::failed(format_args!("cannot start {}: {e}", command.get_program().display()))
+    pub(super) fn of_command(command: &mut Command, name: String, log: &Path) -> Result<Self> {
+        let mut child = command.spawn().map_err(|error| {
+            DemoError::failed(format_args!(
+                "cannot start {}: {error}",
+                command.get_program().display()
+            ))
         })?;
         let lifeline = child.stdin.take();
         Ok(Self { name, child, lifeline, log: log.to_owned(), released: false })
@@ -95,10 +93,7 @@ impl Process {
     }
 
     /// Checks that the service is still running.
-    ///
-    /// # Errors
-    /// The service has exited. The message includes the last line of its log.
-    pub fn check(&mut self) -> Result<(), Fail> {
+    pub fn check(&mut self) -> Result<()> {
         match self.child.try_wait() {
             Ok(None) => Ok(()),
             Ok(Some(status)) => Err(Fail::failed(format_args!(
@@ -106,8 +101,9 @@ impl Process {
                 self.name,
                 tail(&self.log)
             ))
-            .hint(format_args!("read {}", self.log.display()))),
-            Err(e) => Err(Fail::failed(format_args!("{}: {e}", self.name))),
+            .hint(format_args!("read {}", self.log.display()))
+            .into()),
+            Err(error) => Err(DemoError::failed(format_args!("{}: {error}", self.name))),
         }
     }
 
@@ -117,21 +113,16 @@ impl Process {
     }
 
     /// Simulates a crash with SIGKILL: nothing is flushed or logged.
-    ///
-    /// # Errors
-    /// The process cannot be signalled or waited for.
-    pub fn crash(mut self) -> Result<(), Fail> {
-        self.end().map_err(|e| Fail::failed(format_args!("cannot kill {}: {e}", self.name)))
+    pub fn crash(mut self) -> Result<()> {
+        self.end()
+            .map_err(|error| DemoError::failed(format_args!("cannot kill {}: {error}", self.name)))
     }
 
     /// Asks the service to stop, and kills it when it does not.
     pub fn stop(mut self) {
         drop(self.lifeline.take());
-        let until = Instant::now().checked_add(STOP_TIMEOUT);
-        while let (Ok(None), Some(until)) = (self.child.try_wait(), until) {
-            if Instant::now() >= until {
-                break;
-            }
+        let started = Instant::now();
+        while matches!(self.child.try_wait(), Ok(None)) && started.elapsed() < STOP_TIMEOUT {
             std::thread::sleep(Duration::from_millis(10));
         }
     }
@@ -157,7 +148,6 @@ impl Drop for Process {
 /// The last line of a log.
 #[expect(clippy::disallowed_methods, reason = "`take` limits the read")]
 fn tail(log: &Path) -> String {
-    use std::io::{Read as _, Seek as _, SeekFrom};
     const TAIL_BYTES: u64 = 64 << 10;
     let mut bytes = Vec::new();
     let _unreadable = File::open(log).and_then(|mut file| {

@@ -8,33 +8,27 @@ use quorate_policy::{
     },
 };
 
-use crate::fail::Fail;
+use crate::{DemoError, Result};
 
 /// The message of one transfer of lamports: the bytes that are signed.
-///
-/// # Errors
-/// None in practice.
 pub fn transfer(
     from: [u8; 32],
     to: [u8; 32],
     lamports: u64,
     blockhash: [u8; 32],
-) -> Result<Vec<u8>, Fail> {
-    let (from, to) = (Address::from_bytes(from), Address::from_bytes(to));
-    build::transfer(from, to, lamports, blockhash, Version::Legacy).map_err(Fail::invalid)
+) -> Result<Vec<u8>> {
+    let [from, to] = [from, to].map(Address::from_bytes);
+    build::transfer(from, to, lamports, blockhash, Version::Legacy).map_err(DemoError::invalid)
 }
 
 /// Builds a transfer that stays valid until the nonce account advances.
-///
-/// # Errors
-/// None in practice.
 pub(crate) fn durable_transfer(
     (from, to): (Address, Address),
     lamports: u64,
     account: Address,
     value: [u8; 32],
-) -> Result<Vec<u8>, Fail> {
+) -> Result<Vec<u8>> {
     let instructions =
         [Instruction::advance_nonce(account, from), Instruction::transfer(from, to, lamports)];
-    build::message(from, &instructions, value, Version::Legacy).map_err(Fail::invalid)
+    build::message(from, &instructions, value, Version::Legacy).map_err(DemoError::invalid)
 }

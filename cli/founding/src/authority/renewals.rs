@@ -1,56 +1,134 @@
-//! `quorate cert sign` with the file from `cert fetch`: renews certificates and the revocation list.
+//! Answers the file from `cert fetch`: renews certificates and the revocation list.
 //!
 //! A holder is renewed only on a request signed with the key of its newest valid certificate, as the
 //! CA's own records have it. The policy in the file is the coordinator's claim, so it can only keep a
 //! holder from being renewed. A refused request does not hold up the others.
 
-use std::path::Path;
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+};
 
 use quorate_policy::document::{
-    Document, PolicyHash,
+    Document,
     relayer::{observer_key, relayers},
 };
-use quorate_tls::{identity::Role, pki::Validity};
-use serde_json::{Value, json};
+use quorate_tls::identity::Role;
 
-use super::{Grant, confirm, lock_unchanged};
+use super::{ClusterDir, Grant, Holder, Issuer, valid_for};
 use crate::{
-    args::setup::CertSignArgs,
-    context::Context,
-    enrollment::{self, MAX_REQUESTS, Renewal, RenewalFile},
-    fail::{Exit, Fail},
-    output::{Reply, shell_word},
-    verbs::cert::{
-        day,
-        files::ClusterDir,
-        holders::{self, Holder},
-        now, sign_list,
-    },
+    Error, Result,
+    enrollment::{MAX_REQUESTS, Renewal, RenewalFile, read_text},
 };
 
 /// The decision about one holder.
-enum Decision<'a> {
-    Renew(&'a Renewal),
+#[derive(Debug)]
+pub enum Decision {
+    /// It gets a certificate for this `SubjectPublicKeyInfo`.
+    Renew(Vec<u8>),
     /// The request has been signed before, so that certificate is handed out again.
     Repeat,
+    /// The request is refused for this reason.
     Refuse(String),
+    /// The CA's operator has excluded it.
     Excluded,
+    /// It has sent no request.
     NoRequest,
 }
 
-impl Decision<'_> {
-    const fn word(&self) -> &'static str {
-        match self {
-            Self::Renew(_) => "renew",
-            Self::Repeat => "signed before",
-            Self::Refuse(_) => "REFUSED",
-            Self::Excluded => "excluded",
-            Self::NoRequest => "no request",
+/// The holders that the CA's operator decides about by name.
+#[derive(Clone, Copy, Debug)]
+pub struct Exceptions<'a> {
+    /// Those to renew although the policy does not have them.
+    pub include: &'a [String],
+    /// Those not to renew.
+    pub exclude: &'a [String],
+}
+
+/// Decisions that await the operator's confirmation. The CA stays locked meanwhile.
+#[expect(missing_debug_implementations, reason = "it holds a secret")]
+pub struct Renewals<'a> {
+    dir: &'a ClusterDir,
+    issuer: Issuer,
+    _lock: File,
+    /// The version of the policy that the coordinator reported.
+    pub policy_version: u64,
+    /// Every holder, except a revoked one that sent no request.
+    pub decisions: Vec<(Holder, Decision)>,
+    /// A line for each request that is no known holder's.
+    pub invalid: Vec<String>,
+    /// The file for the answers.
+    pub out: PathBuf,
+}
+
+impl<'a> Renewals<'a> {
+    /// Decides about the requests and the policy in the file at `path`.
+    pub fn decide(
+        dir: &'a ClusterDir,
+        path: &Path,
+        policy: &str,
+        requests: &[String],
+        exceptions: Exceptions<'_>,
+    ) -> Result<Self> {
+        if requests.len() > MAX_REQUESTS {
+            let message = format!("{} has more than {MAX_REQUESTS} requests", path.display());
+            return Err(Error::invalid(message).hint("run `quorate cert fetch` again"));
         }
+        let policy = read_policy(path, policy, dir)?;
+        let out = path.with_extension("certificates");
+        RenewalFile::check_output(&out)?;
+
+        let issuer = dir.issuer()?;
+        let lock = dir.lock_unchanged()?;
+        let known = dir.holders()?;
+        for name in exceptions.include.iter().chain(exceptions.exclude) {
+            if known.iter().all(|holder| holder.name != *name) {
+                return Err(Error::invalid(format_args!("unknown certificate holder {name}"))
+                    .hint("nothing was signed; `quorate cert status` lists the holders"));
+            }
+        }
+
+        let (renewals, invalid) = verify_all(requests, &known, dir);
+        let mut decisions = Vec::new();
+        for holder in known {
+            match decide(&holder, &renewals, &policy, dir, exceptions) {
+                Decision::NoRequest if holder.is_revoked => {}
+                decision => decisions.push((holder, decision)),
+            }
+        }
+        Ok(Self {
+            dir,
+            issuer,
+            _lock: lock,
+            policy_version: policy.version(),
+            decisions,
+            invalid,
+            out,
+        })
     }
 
-    fn reason(&self) -> Option<&str> {
-        if let Self::Refuse(reason) = self { Some(reason) } else { None }
+    /// Signs the certificates and a revocation list, and writes them to [`Self::out`]. A renewed
+    /// holder's [`Holder::present`] becomes its new certificate. Returns the list's number.
+    pub fn sign(&mut self, days: u16) -> Result<u64> {
+        let validity = valid_for(days)?;
+        let mut certificates = Vec::new();
+        for (holder, decision) in &mut self.decisions {
+            match decision {
+                Decision::Renew(spki) => {
+                    let issued =
+                        self.dir.certify(&self.issuer, &grant_of(holder), spki, validity)?;
+                    holder.present = issued.leaf;
+                    certificates.push(issued.cert_pem);
+                }
+                Decision::Repeat => certificates.push(holder.present_pem.clone()),
+                Decision::Refuse(_) | Decision::Excluded | Decision::NoRequest => {}
+            }
+        }
+
+        let number = self.dir.sign_list(&self.issuer, &[], validity)?;
+        let crl = read_text(&self.dir.layout.crl())?;
+        RenewalFile::Certificates { crl, certificates }.write(&self.out)?;
+        Ok(number)
     }
 }
 
@@ -64,11 +142,11 @@ fn is_from(renewal: &Renewal, holder: &Holder) -> bool {
 }
 
 /// Returns whether the policy still has a holder. It never lists coordinators and operators.
-fn is_in_policy(holder: &Holder, policy: &Document, place: &ClusterDir) -> bool {
+fn is_in_policy(holder: &Holder, policy: &Document, dir: &ClusterDir) -> bool {
     let name = holder.name.as_str();
     match holder.present.role {
         Role::Coordinator | Role::Operator => true,
-        Role::Node(index) => policy.without_retired_nodes(&place.cluster).node(index).is_some(),
+        Role::Node(index) => policy.without_retired_nodes(&dir.cluster).node(index).is_some(),
         Role::Client => {
             policy.voter(name).is_some()
                 || policy.guardian(name).is_some()
@@ -79,19 +157,20 @@ fn is_in_policy(holder: &Holder, policy: &Document, place: &ClusterDir) -> bool 
     }
 }
 
-fn decide<'a>(
+fn decide(
     holder: &Holder,
-    renewals: &'a [Renewal],
-    (policy, place): (&Document, &ClusterDir),
-    args: &CertSignArgs,
-) -> Decision<'a> {
-    let (name, present) = (&holder.name, &holder.present);
+    renewals: &[Renewal],
+    policy: &Document,
+    dir: &ClusterDir,
+    exceptions: Exceptions<'_>,
+) -> Decision {
+    let Holder { name, present, .. } = holder;
     let refuse = |reason: &str| Decision::Refuse(reason.to_owned());
-    let own: Vec<&Renewal> = renewals.iter().filter(|it| is_from(it, holder)).collect();
+    let own: Vec<&Renewal> = renewals.iter().filter(|request| is_from(request, holder)).collect();
     if own.is_empty() {
         return Decision::NoRequest;
     }
-    if args.exclude.contains(name) {
+    if exceptions.exclude.contains(name) {
         return Decision::Excluded;
     }
 
@@ -102,7 +181,7 @@ fn decide<'a>(
             "its certificate has expired; it must use `quorate cert request`"
         });
     }
-    if !is_in_policy(holder, policy, place) && !args.include.contains(name) {
+    if !is_in_policy(holder, policy, dir) && !exceptions.include.contains(name) {
         return Decision::Refuse(format!(
             "the policy does not have it or has retired it; revoke it, or pass --include {name}"
         ));
@@ -110,11 +189,12 @@ fn decide<'a>(
 
     // A coordinator keeps its key, so only the serial number shows that its request is new.
     let keeps_key = present.role == Role::Coordinator;
-    let is_new =
-        |it: &&Renewal| it.current == present.pin && (!keeps_key || it.replaces == present.serial);
+    let is_new = |request: &&Renewal| {
+        request.current == present.pin && (!keeps_key || request.replaces == present.serial)
+    };
     let (new, old): (Vec<&Renewal>, Vec<&Renewal>) = own.into_iter().partition(is_new);
     let Some(&renewal) = new.first() else {
-        if old.iter().all(|it| it.pin() == present.pin) {
+        if old.iter().all(|request| request.pin() == present.pin) {
             return Decision::Repeat;
         }
         return refuse(
@@ -122,19 +202,19 @@ fn decide<'a>(
         );
     };
 
-    if new.iter().any(|it| it.pin() != renewal.pin()) {
+    if new.iter().any(|request| request.pin() != renewal.pin()) {
         return refuse("its key signed requests for different next keys; it may be stolen");
     }
     if keeps_key != (renewal.pin() == present.pin) {
         return refuse("a coordinator must keep its key, and every other holder must change it");
     }
-    if keeps_key && !place.cluster.coordinator.pins.contains(present.pin.as_bytes()) {
+    if keeps_key && !dir.cluster.coordinator.pins.contains(present.pin.as_bytes()) {
         return refuse("the cluster file no longer pins its key");
     }
 
-    match grant_of(holder).earlier_certificates(place, renewal.pin()) {
-        Ok(_) => Decision::Renew(renewal),
-        Err(fail) => Decision::Refuse(fail.message),
+    match grant_of(holder).check_key(dir, renewal.pin()) {
+        Ok(_) => Decision::Renew(renewal.spki.clone()),
+        Err(error) => Decision::Refuse(error.to_string()),
     }
 }
 
@@ -142,115 +222,50 @@ fn decide<'a>(
 fn verify_all(
     requests: &[String],
     known: &[Holder],
-    place: &ClusterDir,
+    dir: &ClusterDir,
 ) -> (Vec<Renewal>, Vec<String>) {
-    let (mut renewals, mut invalid) = (Vec::<Renewal>::new(), Vec::new());
+    let mut renewals = Vec::new();
+    let mut invalid = Vec::new();
     for (text, number) in requests.iter().zip(1_usize..) {
-        let why = match Renewal::verify(text, &place.cluster.cluster_id) {
-            Ok(it) if !known.iter().any(|holder| is_from(&it, holder)) => {
-                format!("it is not signed for certificate {} of this CA's records", it.replaces)
-            }
-            // One key must not get the certificates of two holders.
-            Ok(it) if renewals.iter().any(|o| o.pin() == it.pin() && o.current != it.current) => {
-                "an earlier request has the same next key".to_owned()
-            }
-            Ok(it) => {
-                renewals.push(it);
-                continue;
-            }
-            Err(why) => why.to_owned(),
-        };
-        invalid.push(format!("request {number}: {why}"));
+        match verify(text, &renewals, known, dir) {
+            Ok(renewal) => renewals.push(renewal),
+            Err(why) => invalid.push(format!("request {number}: {why}")),
+        }
     }
     (renewals, invalid)
 }
 
-fn read_policy(path: &Path, text: &str, place: &ClusterDir) -> Result<Document, Fail> {
+fn verify(
+    text: &str,
+    earlier: &[Renewal],
+    known: &[Holder],
+    dir: &ClusterDir,
+) -> Result<Renewal, String> {
+    let renewal = Renewal::verify(text, &dir.cluster.cluster_id)?;
+    if !known.iter().any(|holder| is_from(&renewal, holder)) {
+        let serial = &renewal.replaces;
+        return Err(format!("it is not signed for certificate {serial} of this CA's records"));
+    }
+    // One key must not get the certificates of two holders.
+    if earlier.iter().any(|other| other.pin() == renewal.pin() && other.current != renewal.current)
+    {
+        return Err("an earlier request has the same next key".to_owned());
+    }
+    Ok(renewal)
+}
+
+fn read_policy(path: &Path, text: &str, dir: &ClusterDir) -> Result<Document> {
     let path = path.display();
     let policy = Document::parse(text.as_bytes()).map_err(|error| {
-        Fail::invalid(format_args!("the policy in {path} cannot be read: {error}"))
+        Error::invalid(format_args!("the policy in {path} cannot be read: {error}"))
             .hint("nothing was signed; use the build that the coordinator runs")
     })?;
-    let (found, own) = (policy.cluster_id(), &place.cluster.cluster_id);
+
+    let found = policy.cluster_id();
+    let own = &dir.cluster.cluster_id;
     if found != own {
-        return Err(Fail::invalid(format_args!("{path} is for cluster {found}, not for {own}"))
+        return Err(Error::invalid(format_args!("{path} is for cluster {found}, not for {own}"))
             .hint("nothing was signed; check --dir"));
     }
     Ok(policy)
-}
-
-pub(super) fn run(
-    context: &Context,
-    place: &ClusterDir,
-    args: &CertSignArgs,
-    (path, policy_text, requests): (&Path, &str, &[String]),
-) -> Result<Reply, Fail> {
-    if requests.len() > MAX_REQUESTS {
-        let message = format!("{} has more than {MAX_REQUESTS} requests", path.display());
-        return Err(Fail::invalid(message).hint("run `quorate cert fetch` again"));
-    }
-    let (policy, out) =
-        (read_policy(path, policy_text, place)?, path.with_extension("certificates"));
-    RenewalFile::check_output(&out)?;
-    let authority = place.authority()?;
-    let _alone = lock_unchanged(place)?;
-    let known = holders::all(place)?;
-    let mut named = args.include.iter().chain(&args.exclude);
-    if let Some(name) = named.find(|name| known.iter().all(|holder| holder.name != **name)) {
-        return Err(Fail::invalid(format_args!("unknown certificate holder {name}"))
-            .hint("nothing was signed; `quorate cert status` lists the holders"));
-    }
-    let (renewals, invalid) = verify_all(requests, &known, place);
-    let decided = known.iter().map(|it| (it, decide(it, &renewals, (&policy, place), args)));
-    let mut decided: Vec<(&Holder, Decision<'_>)> = decided.collect();
-    decided.retain(|(it, decision)| !(it.is_revoked && matches!(decision, Decision::NoRequest)));
-
-    let hash = hex::encode(PolicyHash::of(policy_text.as_bytes()).as_bytes());
-    let mut human =
-        format!("the coordinator reports policy version {}, hash {hash}\n", policy.version());
-    for (Holder { kind, name, present, .. }, decision) in &decided {
-        let (word, until) = (decision.word(), day(present.not_after));
-        let reason = decision.reason().map(|reason| format!(": {reason}")).unwrap_or_default();
-        human.push_str(&format!("{kind:<9} {name:<16} expires {until}  {word}{reason}\n"));
-    }
-    human.extend(invalid.iter().map(|line| format!("REFUSED   {line}\n")));
-    let question = format!(
-        "{human}Check that this is the policy in force, and that every holder to renew still belongs to the cluster."
-    );
-    confirm(context, &question, args.yes)?;
-
-    let validity = Validity::days(now()?, u32::from(args.days));
-    let (mut certificates, mut rows) = (Vec::new(), Vec::<Value>::new());
-    for (holder, decision) in &decided {
-        let mut leaf = holder.present.clone();
-        if let Decision::Renew(renewal) = decision {
-            let signer = (&authority, &place.cluster);
-            let issued = grant_of(holder).certify(signer, &renewal.spki, validity)?;
-            holders::record_requested(place, holder.kind, &holder.name, &issued)?;
-            leaf = issued.leaf;
-            certificates.push(issued.cert_pem);
-        } else if matches!(decision, Decision::Repeat) {
-            certificates.push(holder.present_pem.clone());
-        }
-        rows.push(json!({
-            "who": holder.name, "kind": holder.kind, "decision": decision.word().to_lowercase(),
-            "reason": decision.reason(), "serial": leaf.serial.to_string(), "not_after": leaf.not_after,
-        }));
-    }
-    let number = sign_list(place, &authority, &[], validity)?;
-    let (count, list_end) = (certificates.len(), place.revocations()?.next_update);
-    let crl = enrollment::read_text(&place.crl())?;
-    RenewalFile::Certificates { crl, certificates }.write(&out)?;
-    human.push_str(&format!(
-        "wrote {count} certificates and revocation list {number}, which is good until {}\n\
-         Take the public file to a host that reaches the coordinator, and run\n  quorate cert publish {}",
-        day(list_end),
-        shell_word(&out)
-    ));
-    let is_clean = invalid.is_empty() && decided.iter().all(|(_, it)| it.reason().is_none());
-    let json = json!({
-        "holders": rows, "invalid": invalid, "file": out.to_string_lossy(), "number": number,
-        "next_update": list_end, "policy_version": policy.version(), "policy_hash": hash,
-    });
-    Ok(Reply::new(human, json).exit(if is_clean { Exit::Done } else { Exit::CheckFailed }))
 }

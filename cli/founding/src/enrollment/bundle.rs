@@ -7,14 +7,15 @@ use quorate_tls::{config::Trust, identity::Leaf, renewals::verify_certificate};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, pem::PemObject as _};
 
 use super::{TrustRoot, field, has_format, pem, read_text, root::certificates};
-use crate::fail::{Exit, Fail};
+use crate::{Error, Result};
 
 const FORMAT: &str = "quorate-certificate-1";
 
 /// A certificate and the files needed to use it. Nothing in it is trusted until it is verified.
 #[derive(Debug)]
-pub(crate) struct Bundle {
-    pub(crate) root: TrustRoot,
+pub struct Bundle {
+    /// The cluster file and the CA certificate.
+    pub root: TrustRoot,
     /// The revocation lists, as PEM.
     pub(crate) crl: String,
     certificate: CertificateDer<'static>,
@@ -22,21 +23,23 @@ pub(crate) struct Bundle {
 
 impl Bundle {
     /// Creates a bundle from PEM texts.
-    pub(crate) fn new(root: TrustRoot, crl: &str, certificate: &str) -> Result<Self, Fail> {
-        let crl = revocation_lists(crl).map_err(Fail::invalid)?;
-        Ok(Self { root, crl, certificate: one_certificate(certificate).map_err(Fail::invalid)? })
+    pub fn new(root: TrustRoot, crl: &str, certificate: &str) -> Result<Self> {
+        let crl = revocation_lists(crl).map_err(Error::invalid)?;
+        let certificate = one_certificate(certificate).map_err(Error::invalid)?;
+        Ok(Self { root, crl, certificate })
     }
 
     /// Returns whether a file claims to be a bundle.
-    pub(crate) fn is_at(path: &Path) -> Result<bool, Fail> {
+    pub(crate) fn is_at(path: &Path) -> Result<bool> {
         Ok(has_format(&read_text(path)?, FORMAT))
     }
 
-    pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
+    /// Reads a certificate file.
+    pub fn read(path: &Path) -> Result<Self> {
         let text = read_text(path)?;
         if !has_format(&text, FORMAT) {
             let message = format!("{} is not a certificate file", path.display());
-            return Err(Fail::invalid(message).hint(
+            return Err(Error::invalid(message).hint(
                 "pass the .certificate file that `quorate cert sign` wrote for your request",
             ));
         }
@@ -51,12 +54,12 @@ impl Bundle {
     }
 
     /// Fails if [`Self::write`] would refuse this path.
-    pub(crate) fn check_output(path: &Path) -> Result<(), Fail> {
+    pub(crate) fn check_output(path: &Path) -> Result<()> {
         super::check_replaceable(path, FORMAT)
     }
 
     /// Writes the bundle, replacing only an earlier bundle.
-    pub(crate) fn write(&self, path: &Path) -> Result<(), Fail> {
+    pub fn write(&self, path: &Path) -> Result<()> {
         let mut text = format!(
             "# A Quorate certificate. It contains no secrets. Do not edit it.\nformat = \"{FORMAT}\"\n"
         );
@@ -76,18 +79,18 @@ impl Bundle {
     }
 
     /// Parses the certificate as one of this cluster, without verifying it.
-    pub(crate) fn leaf(&self, cluster: &ClusterFile) -> Result<Leaf, Fail> {
+    pub(crate) fn leaf(&self, cluster: &ClusterFile) -> Result<Leaf> {
         Leaf::read(&self.certificate, &cluster.cluster_id).map_err(refused)
     }
 
     /// Checks the certificate as a peer with this cluster file and these trust anchors would.
-    pub(crate) fn verify(&self, cluster: &ClusterFile, trust: &Trust) -> Result<(), Fail> {
+    pub(crate) fn verify(&self, cluster: &ClusterFile, trust: &Trust) -> Result<()> {
         verify_certificate(&self.certificate_pem(), cluster, trust).map(drop).map_err(refused)
     }
 }
 
-fn refused(why: impl std::fmt::Display) -> Fail {
-    Fail::new(Exit::Security, format_args!("the certificate failed verification: {why}")).hint(
+fn refused(why: impl std::fmt::Display) -> Error {
+    Error::security(format_args!("the certificate failed verification: {why}")).hint(
         "nothing was installed; check this host's clock, then ask the CA for a new certificate",
     )
 }
@@ -98,8 +101,12 @@ fn one_certificate(text: &str) -> Result<CertificateDer<'static>, &'static str> 
 }
 
 /// Re-encodes PEM revocation lists, dropping any other text.
-pub(crate) fn revocation_lists(text: &str) -> Result<String, &'static str> {
+pub fn revocation_lists(text: &str) -> Result<String, &'static str> {
     let lists = CertificateRevocationListDer::pem_slice_iter(text.as_bytes());
-    let lists: Result<String, _> = lists.map(|der| der.map(|der| pem("X509 CRL", &der))).collect();
-    lists.ok().filter(|lists| !lists.is_empty()).ok_or("expected a PEM revocation list")
+    match lists.collect::<Result<Vec<_>, _>>() {
+        Ok(lists) if !lists.is_empty() => {
+            Ok(lists.iter().map(|der| pem("X509 CRL", der)).collect())
+        }
+        _ => Err("expected a PEM revocation list"),
+    }
 }

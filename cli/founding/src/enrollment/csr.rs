@@ -3,7 +3,9 @@
 use std::{path::Path, sync::Arc};
 
 use ed25519_dalek::VerifyingKey;
+use quorate_io::{bounded::KEY_FILE, text::to_utf8};
 use quorate_keystore::Signer;
+use quorate_node_cli::store::forbid_core_files;
 use quorate_tls::{config::provider, identity::SpkiPin, pki};
 use rcgen::{
     CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType, DnValue,
@@ -16,10 +18,11 @@ use rustls::{
 };
 use zeroize::Zeroizing;
 
-use crate::{bounded, device_key, fail::Fail};
+use crate::{Error, Result, disk};
 
 /// The private key of a TLS certificate, in a file or in a device.
-pub(crate) struct TlsKey {
+#[expect(missing_debug_implementations, reason = "it holds a secret")]
+pub struct TlsKey {
     public: rcgen::SubjectPublicKeyInfo,
     secret: Secret,
 }
@@ -31,15 +34,15 @@ enum Secret {
 
 impl TlsKey {
     /// Generates an Ed25519 key, as the text of its file.
-    pub(crate) fn generate() -> Result<Zeroizing<String>, Fail> {
-        pki::generate_key_pem().map_err(Fail::failed)
+    pub(crate) fn generate() -> Result<Zeroizing<String>> {
+        pki::generate_key_pem().map_err(Error::failed)
     }
 
     /// Opens a key file, or the device that it references.
-    pub(crate) fn open(path: &Path) -> Result<Self, Fail> {
-        let (spki, secret) = match device_key::read(path)? {
+    pub fn open(path: &Path) -> Result<Self> {
+        let (spki, secret) = match disk::read_device_key(path)? {
             Some(reference) => {
-                device_key::forbid_core_files()?;
+                forbid_core_files()?;
                 (reference.public().spki().to_vec(), Secret::Device(Box::new(reference.open()?)))
             }
             None => {
@@ -52,8 +55,8 @@ impl TlsKey {
     }
 
     /// Returns the pin of the key in a file, without contacting a device.
-    pub(crate) fn pin_of(path: &Path) -> Result<SpkiPin, Fail> {
-        Ok(match device_key::read(path)? {
+    pub(crate) fn pin_of(path: &Path) -> Result<SpkiPin> {
+        Ok(match disk::read_device_key(path)? {
             Some(reference) => SpkiPin::of_spki(&reference.public().spki()),
             None => SpkiPin::of_spki(&load(path)?.0),
         })
@@ -64,18 +67,20 @@ impl TlsKey {
     }
 
     /// Signs a request whose only content is this common name, and returns it as PEM.
-    pub(super) fn request(&self, common_name: &str) -> Result<String, Fail> {
+    pub(super) fn request(&self, common_name: &str) -> Result<String> {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, common_name);
         let request = params.serialize_request(self).and_then(|request| request.pem());
-        request.map_err(|e| Fail::failed(format_args!("cannot sign the certificate request: {e}")))
+        request.map_err(|error| {
+            Error::failed(format_args!("cannot sign the certificate request: {error}"))
+        })
     }
 }
 
 /// Loads a PEM key file, and returns its `SubjectPublicKeyInfo` and the key.
-fn load(path: &Path) -> Result<(Vec<u8>, Arc<dyn SigningKey>), Fail> {
-    let text = Zeroizing::new(bounded::read_as_utf8(path, bounded::KEY_FILE)?);
+fn load(path: &Path) -> Result<(Vec<u8>, Arc<dyn SigningKey>)> {
+    let text = Zeroizing::new(to_utf8(disk::read(path, KEY_FILE)?));
     let der = PrivateKeyDer::from_pem_slice(&text).map_err(|_| unusable(path))?;
     // The provider wipes it.
     let key = provider().key_provider.load_private_key(der).map_err(|_| unusable(path))?;
@@ -83,8 +88,8 @@ fn load(path: &Path) -> Result<(Vec<u8>, Arc<dyn SigningKey>), Fail> {
     Ok((spki, key))
 }
 
-fn unusable(path: &Path) -> Fail {
-    Fail::invalid(format_args!("{} is not an Ed25519 or P-256 private key", path.display()))
+fn unusable(path: &Path) -> Error {
+    Error::invalid(format_args!("{} is not an Ed25519 or P-256 private key", path.display()))
 }
 
 impl PublicKeyData for TlsKey {
@@ -103,7 +108,9 @@ impl rcgen::SigningKey for TlsKey {
             [SignatureScheme::ED25519, SignatureScheme::ECDSA_NISTP256_SHA256];
         let signature = match &self.secret {
             Secret::Device(signer) => signer.sign(message).ok(),
-            Secret::File(key) => key.choose_scheme(&SCHEMES).and_then(|it| it.sign(message).ok()),
+            Secret::File(key) => {
+                key.choose_scheme(&SCHEMES).and_then(|signer| signer.sign(message).ok())
+            }
         };
         signature.ok_or(rcgen::Error::RemoteKeyError)
     }
@@ -119,7 +126,9 @@ pub(super) fn verify(pem: &str, common_name: &str) -> Result<Vec<u8>, &'static s
             }
             _ => "its certificate signing request cannot be read",
         })?;
-    let (algorithm, point) = (PublicKeyData::algorithm(&public_key), public_key.der_bytes());
+
+    let algorithm = PublicKeyData::algorithm(&public_key);
+    let point = public_key.der_bytes();
     let is_supported = if algorithm == &PKCS_ED25519 {
         // Anyone can sign for a point of small order.
         VerifyingKey::try_from(point).is_ok_and(|key| !key.is_weak())
@@ -129,6 +138,7 @@ pub(super) fn verify(pem: &str, common_name: &str) -> Result<Vec<u8>, &'static s
     if !is_supported {
         return Err("its TLS key is not a usable Ed25519 or P-256 key");
     }
+
     match params.distinguished_name.get(&DnType::CommonName) {
         Some(DnValue::Utf8String(name)) if name == common_name => {
             Ok(public_key.subject_public_key_info())

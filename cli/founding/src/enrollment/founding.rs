@@ -10,19 +10,21 @@ use toml_edit::Array;
 
 use super::{
     Bundle, Fingerprint, HostRequests, MAX_REQUESTS, Party, Request, TrustRoot, field, has_format,
-    parse_grouped, pem, read_text, revocation_lists, root::certificates,
+    is_file_of, parse_grouped, pem, read_text, revocation_lists, root::certificates,
 };
-use crate::fail::Fail;
+use crate::{Error, Result};
 
 const FORMAT: &str = "quorate-founding-1";
 
 /// A founding file. Nothing in it is trusted until `quorate setup accept` has kept it.
 #[derive(Debug)]
-pub(crate) struct FoundingFile {
-    pub(crate) root: TrustRoot,
-    pub(crate) recovery_key: [u8; 32],
+pub struct FoundingFile {
+    /// The cluster file and the CA certificate.
+    pub root: TrustRoot,
+    /// The public key to which the nodes encrypt their backups.
+    pub recovery_key: [u8; 32],
     /// The founders, then the hosts that joined.
-    pub(crate) hosts: Vec<HostRequests>,
+    pub hosts: Vec<HostRequests>,
     crl: String,
     /// The certificates of the hosts that this file adds, each with its PEM.
     certificates: Vec<(Leaf, String)>,
@@ -30,20 +32,15 @@ pub(crate) struct FoundingFile {
     pub(crate) text: String,
 }
 
-/// Returns whether a host joined after the founding. Such a host lists only its node.
-pub(crate) fn is_joining(host: &HostRequests) -> bool {
-    matches!(host.requests.as_slice(), [Request { party: Party::Node { joins: true, .. }, .. }])
-}
-
 impl FoundingFile {
     /// The name of the copy that a party keeps beside its cluster file.
     pub(crate) const ACCEPTED: &str = "accepted.founding";
 
     /// The name of an empty file beside that copy, if this party never checked the founders.
-    pub(crate) const UNCHECKED: &str = "founders.unchecked";
+    pub const UNCHECKED: &str = "founders.unchecked";
 
     /// Renders a founding file. The revocation list and the certificates are PEM.
-    pub(crate) fn render(
+    pub fn render(
         root: &TrustRoot,
         recovery_key: [u8; 32],
         hosts: &[HostRequests],
@@ -68,29 +65,34 @@ impl FoundingFile {
     }
 
     /// Returns whether a file claims to be a founding file, by its name or its content.
-    pub(crate) fn is_at(path: &Path) -> bool {
+    #[must_use]
+    pub fn is_at(path: &Path) -> bool {
         // A pipe can be read only once.
         path.extension().is_some_and(|end| end == "founding")
-            || (path.is_file() && read_text(path).is_ok_and(|text| has_format(&text, FORMAT)))
+            || (path.is_file() && is_file_of(path, FORMAT))
     }
 
     /// Reads the file that was accepted for the directory of a cluster file, if there is one.
-    pub(crate) fn accepted(cluster_file: &Path) -> Result<Option<Self>, Fail> {
+    pub fn accepted(cluster_file: &Path) -> Result<Option<Self>> {
         Self::read_if_present(&cluster_file.with_file_name(Self::ACCEPTED))
     }
 
-    pub(crate) fn read_if_present(path: &Path) -> Result<Option<Self>, Fail> {
-        path.symlink_metadata().is_ok().then(|| Self::read(path)).transpose()
+    pub(crate) fn read_if_present(path: &Path) -> Result<Option<Self>> {
+        if path.symlink_metadata().is_err() {
+            return Ok(None);
+        }
+        Self::read(path).map(Some)
     }
 
-    pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
+    /// Reads a founding file and verifies its requests.
+    pub fn read(path: &Path) -> Result<Self> {
         Self::parse(path, &read_text(path)?)
     }
 
     /// Parses a founding file and verifies its requests. `path` names it in errors.
-    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, Fail> {
+    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self> {
         let invalid = |what: &str| {
-            Fail::invalid(format_args!("{} {what}", path.display())).hint(
+            Error::invalid(format_args!("{} {what}", path.display())).hint(
                 "ask the CA's operator for the .founding file from `quorate setup found` or `quorate node enroll`",
             )
         };
@@ -136,32 +138,35 @@ impl FoundingFile {
     }
 
     /// Fails if [`Self::write`] would refuse this path.
-    pub(crate) fn check_output(path: &Path) -> Result<(), Fail> {
+    pub(crate) fn check_output(path: &Path) -> Result<()> {
         super::check_replaceable(path, FORMAT)
     }
 
     /// Writes the file, replacing only an earlier founding file.
-    pub(crate) fn write(&self, path: &Path) -> Result<(), Fail> {
+    pub(crate) fn write(&self, path: &Path) -> Result<()> {
         super::write(path, FORMAT, &self.text)
     }
 
-    pub(crate) fn fingerprint(&self) -> Fingerprint {
+    /// The hash that all hosts compare.
+    #[must_use]
+    pub fn fingerprint(&self) -> Fingerprint {
         Fingerprint::of(&self.text)
     }
 
     /// Returns the hosts of the founding itself.
-    pub(crate) fn founders(&self) -> impl Iterator<Item = &HostRequests> {
-        self.hosts.iter().filter(|host| !is_joining(host))
+    pub fn founders(&self) -> impl Iterator<Item = &HostRequests> {
+        self.hosts.iter().filter(|host| !host.is_joining())
     }
 
     /// Returns the certificate file for a request, if this file has its certificate.
-    pub(crate) fn bundle(&self, request: &Request) -> Result<Option<Bundle>, Fail> {
+    pub(crate) fn bundle(&self, request: &Request) -> Result<Option<Bundle>> {
         let found = self.certificates.iter().find(|(leaf, _)| leaf.pin == request.pin());
         found.map(|(_, pem)| Bundle::new(self.root.clone(), &self.crl, pem)).transpose()
     }
 
     /// Describes the file as JSON: the trust root's fields, with this file's fingerprint.
-    pub(crate) fn json(&self) -> Value {
+    #[must_use]
+    pub fn json(&self) -> Value {
         let hosts = self.hosts.iter().map(|host| {
             let parties = host.requests.iter().map(|request| self.describe(host, request));
             json!({"name": host.name(), "parties": parties.collect::<Value>()})
@@ -176,7 +181,8 @@ impl FoundingFile {
     }
 
     /// Describes each host and its parties, one host a line.
-    pub(crate) fn host_lines(&self) -> Vec<String> {
+    #[must_use]
+    pub fn host_lines(&self) -> Vec<String> {
         let line = |host: &HostRequests| {
             let parties = host.requests.iter().map(|request| self.describe(host, request));
             format!("host         {}: {}", host.name(), Vec::from_iter(parties).join(", "))
@@ -190,7 +196,8 @@ impl FoundingFile {
             return format!("{} {}", fragment.role.as_str(), names.join(" with "));
         }
         if let Party::Node { identity, .. } = request.party
-            && let Some(node) = self.root.cluster.nodes.iter().find(|it| it.identity == identity)
+            && let Some(node) =
+                self.root.cluster.nodes.iter().find(|node| node.identity == identity)
         {
             return format!("node {}", node.index);
         }

@@ -15,13 +15,13 @@ use quorate_policy::{
 use toml_edit::Array;
 
 use super::{field, has_format, read_text};
-use crate::{disk, fail::Fail};
+use crate::{Error, Result, disk};
 
 const FORMAT: &str = "quorate-fragment-1";
 
 /// A service that `quorate relayer init` sets up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ServiceRole {
+pub enum ServiceRole {
     /// Builds and broadcasts approved transfers, and sends gas to deposit addresses
     #[default]
     Relayer,
@@ -34,7 +34,9 @@ pub(crate) enum ServiceRole {
 }
 
 impl ServiceRole {
-    pub(crate) const fn as_str(self) -> &'static str {
+    /// The role as flags and files name it.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Relayer => "relayer",
             Self::Observer => "observer",
@@ -44,7 +46,8 @@ impl ServiceRole {
     }
 
     /// Returns the subcommand of `quorate` that runs the service.
-    pub(crate) const fn command(self) -> [&'static str; 2] {
+    #[must_use]
+    pub const fn command(self) -> [&'static str; 2] {
         match self {
             Self::Relayer => ["relayer", "run"],
             Self::Observer => ["relayer", "observe"],
@@ -54,20 +57,25 @@ impl ServiceRole {
     }
 
     /// Returns the name of the configuration file in the service's directory.
-    pub(crate) fn config_file(self) -> String {
+    #[must_use]
+    pub fn config_file(self) -> String {
         format!("{}.toml", self.as_str())
     }
 }
 
 /// A name and an Ed25519 public key for the policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ServiceKey {
-    pub(crate) id: MachineId,
-    pub(crate) key: [u8; 32],
+pub struct ServiceKey {
+    /// The name in the policy.
+    pub id: MachineId,
+    /// The public key.
+    pub key: [u8; 32],
 }
 
 impl ServiceKey {
-    pub(crate) fn check_code(&self) -> String {
+    /// The code that a governor compares with the key's owner.
+    #[must_use]
+    pub fn check_code(&self) -> String {
         CredentialKey::Ed25519(self.key).check_code()
     }
 
@@ -84,29 +92,36 @@ impl ServiceKey {
 
 /// The contents of a fragment file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PolicyFragment {
-    pub(crate) cluster_id: ClusterId,
-    pub(crate) role: ServiceRole,
-    pub(crate) service: ServiceKey,
+pub struct PolicyFragment {
+    /// The cluster that the service is for.
+    pub cluster_id: ClusterId,
+    /// What the service does.
+    pub role: ServiceRole,
+    /// The key with which it signs.
+    pub service: ServiceKey,
     /// The chains for which a relayer or an observer has endpoints.
-    pub(crate) chains: Vec<Chain>,
+    pub chains: Vec<Chain>,
     /// The machine with which a relayer sends gas.
-    pub(crate) top_up: Option<ServiceKey>,
+    pub top_up: Option<ServiceKey>,
 }
 
 impl PolicyFragment {
     /// The name of the file in the service's directory.
-    pub(crate) const FILE: &str = "policy-fragment.toml";
+    pub const FILE: &str = "policy-fragment.toml";
 
-    pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
+    /// Reads a fragment file.
+    pub fn read(path: &Path) -> Result<Self> {
         Self::parse(path, &zeroize::Zeroizing::new(read_text(path)?))
     }
 
     /// Parses a fragment. `path` names it in errors.
-    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, Fail> {
+    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self> {
         if !has_format(text, FORMAT) {
-            return Err(Fail::invalid(format_args!("{} is not a policy fragment", path.display()))
-                .hint(format_args!("pass the {} that `quorate relayer init` wrote", Self::FILE)));
+            return Err(Error::invalid(format_args!(
+                "{} is not a policy fragment",
+                path.display()
+            ))
+            .hint(format_args!("pass the {} that `quorate relayer init` wrote", Self::FILE)));
         }
         super::parse(path, text, |reader| {
             let cluster_id = field(reader, "cluster_id", ClusterId::parse);
@@ -124,8 +139,9 @@ impl PolicyFragment {
         })
     }
 
-    pub(crate) fn write(&self, path: &Path) -> Result<(), Fail> {
-        disk::write_new(path, self.render().as_bytes())
+    /// Writes a new fragment file.
+    pub fn write(&self, path: &Path) -> Result<()> {
+        Ok(disk::write_new(path, self.render().as_bytes())?)
     }
 
     pub(crate) fn render(&self) -> String {
@@ -147,13 +163,13 @@ impl PolicyFragment {
     }
 
     /// Returns the keys that the policy must name.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &ServiceKey> {
+    pub fn keys(&self) -> impl Iterator<Item = &ServiceKey> {
         [&self.service].into_iter().chain(&self.top_up)
     }
 }
 
 fn read_chains(reader: &mut Reader<'_>) -> Option<Vec<Chain>> {
     let chains: Result<_, _> =
-        reader.texts("", "chains")?.iter().map(|it| Chain::parse(it)).collect();
+        reader.texts("", "chains")?.iter().map(|name| Chain::parse(name)).collect();
     chains.map_err(|error| reader.complain("", "chains", format!("chains: {error}"))).ok()
 }

@@ -5,45 +5,47 @@ use std::{collections::BTreeSet, path::Path};
 use quorate_policy::credential::CredentialKey;
 use toml_edit::Array;
 
-use super::{Party, PolicyFragment, Request, has_format, read_text};
-use crate::fail::Fail;
+use super::{CHANGED_HINT, Party, PolicyFragment, Request, has_format, is_file_of, read_text};
+use crate::{Error, Result};
 
 const FORMAT: &str = "quorate-requests-1";
 
 /// The public files of one host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HostRequests {
+pub struct HostRequests {
     /// At least one. The first gives the host its name.
-    pub(crate) requests: Vec<Request>,
+    pub requests: Vec<Request>,
     /// Each belongs to another of the requests.
-    pub(crate) fragments: Vec<PolicyFragment>,
+    pub fragments: Vec<PolicyFragment>,
 }
 
 impl HostRequests {
     /// The maximum number of parties on one host.
-    pub(crate) const MAX_PARTIES: usize = 64;
+    pub const MAX_PARTIES: usize = 64;
 
     /// Returns whether a file claims to be a `.requests` file.
-    pub(crate) fn is_at(path: &Path) -> bool {
-        read_text(path).is_ok_and(|text| has_format(&text, FORMAT))
+    #[must_use]
+    pub fn is_at(path: &Path) -> bool {
+        is_file_of(path, FORMAT)
     }
 
     /// Reads and verifies a `.requests` file, or a request file as a host with one party.
-    pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
+    pub fn read(path: &Path) -> Result<Self> {
         Self::parse(path, &read_text(path)?)
     }
 
     /// Like [`Self::read`], for a text. `path` names it in errors.
-    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, Fail> {
+    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self> {
         if !has_format(text, FORMAT) {
             return Ok(Self { requests: vec![Request::parse(path, text)?], fragments: Vec::new() });
         }
         let (requests, fragments) = super::parse(path, text, |reader| {
-            reader.texts("", "requests").zip(reader.texts("", "fragments"))
+            let requests = reader.texts("", "requests");
+            let fragments = reader.texts("", "fragments");
+            Some((requests?, fragments?))
         })?;
         let invalid = |what: String| {
-            Fail::invalid(format_args!("{} has {what}", path.display()))
-                .hint("the file was changed after it was written; ask its sender for it again")
+            Error::invalid(format_args!("{} has {what}", path.display())).hint(CHANGED_HINT)
         };
         if !(1..=Self::MAX_PARTIES).contains(&requests.len()) {
             return Err(invalid(format!("no request, or more than {}", Self::MAX_PARTIES)));
@@ -75,12 +77,19 @@ impl HostRequests {
     }
 
     /// The host's name, which is that of its first party.
-    pub(crate) fn name(&self) -> &str {
+    #[must_use]
+    pub fn name(&self) -> &str {
         self.requests.first().map_or("", |request| request.name.as_str())
     }
 
+    /// Returns whether the host joined after the founding. Such a host lists only its node.
+    pub(crate) fn is_joining(&self) -> bool {
+        matches!(self.requests[..], [Request { party: Party::Node { joins: true, .. }, .. }])
+    }
+
     /// Returns the fragment of a request. A backend's request that has one is a relayer's.
-    pub(crate) fn fragment_of(&self, request: &Request) -> Option<&PolicyFragment> {
+    #[must_use]
+    pub fn fragment_of(&self, request: &Request) -> Option<&PolicyFragment> {
         self.fragments.iter().find(|PolicyFragment { cluster_id, service, .. }| {
             *cluster_id == request.cluster_id
                 && service.id.as_str() == request.name.as_str()
@@ -89,11 +98,13 @@ impl HostRequests {
     }
 
     /// Writes the file, replacing only an earlier `.requests` file.
-    pub(crate) fn write(&self, path: &Path) -> Result<(), Fail> {
+    pub fn write(&self, path: &Path) -> Result<()> {
         super::write(path, FORMAT, &self.render())
     }
 
-    pub(crate) fn render(&self) -> String {
+    /// Returns the text of the file.
+    #[must_use]
+    pub fn render(&self) -> String {
         let requests = Array::from_iter(self.requests.iter().map(Request::render));
         let fragments = Array::from_iter(self.fragments.iter().map(PolicyFragment::render));
         format!(

@@ -9,13 +9,13 @@ use quorate_policy::{
 };
 use quorate_proto::convert::reshare::roster_of;
 
-use crate::fail::Fail;
+use crate::{Error, Result};
 
 /// Reads the file from `quorate node init` as the entry for `index`. Refuses keys with which the
 /// cluster could not start.
-pub(crate) fn read(path: &Path, cluster: &ClusterFile, index: u16) -> Result<NodeEntry, Fail> {
+pub fn read_node_identity(path: &Path, cluster: &ClusterFile, index: u16) -> Result<NodeEntry> {
     let wrong = |problems| {
-        Fail::invalid(ConfigError::new(path, problems))
+        Error::invalid(ConfigError::new(path, problems))
             .hint("--from takes the request file from `quorate setup node --join`, or the identity.toml from `quorate node init`")
     };
     let text = read_text(path).map_err(|problem| wrong(vec![problem]))?;
@@ -46,18 +46,16 @@ pub(crate) fn read(path: &Path, cluster: &ClusterFile, index: u16) -> Result<Nod
 }
 
 /// Checks that the keys from the file at `path` are valid and belong to no other node.
-pub(crate) fn check_new_node(
-    path: &Path,
-    cluster: &ClusterFile,
-    entry: NodeEntry,
-) -> Result<(), Fail> {
-    let refused = |why: String| Fail::invalid(format_args!("{}: {why}", path.display()));
-    let same =
+pub(crate) fn check_new_node(path: &Path, cluster: &ClusterFile, entry: NodeEntry) -> Result<()> {
+    let shares_key =
         |node: &&NodeEntry| node.identity == entry.identity || node.exchange == entry.exchange;
-    if let Some(node) = cluster.nodes.iter().find(same) {
-        return Err(refused(format!("node {} already has these keys", node.index)));
+    if let Some(node) = cluster.nodes.iter().find(shares_key) {
+        return Err(Error::invalid_file(
+            path,
+            format_args!("node {} already has these keys", node.index),
+        ));
     }
     let mut larger = cluster.clone();
     larger.nodes.push(entry);
-    roster_of(&larger).map(drop).map_err(|error| refused(error.to_string()))
+    roster_of(&larger).map(drop).map_err(|error| Error::invalid_file(path, error))
 }

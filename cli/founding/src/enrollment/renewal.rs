@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::{TlsKey, csr};
-use crate::{bounded, disk, fail::Fail};
+use crate::{Error, Result, disk};
 
 /// The size limit of a [`RenewalFile`]: a policy and a full list of requests, with escapes.
 const MAX_FILE: u64 = 16 << 20;
@@ -31,8 +31,8 @@ struct EncodedRenewal {
 }
 
 /// A renewal request whose two signatures are valid.
-#[derive(Debug)]
-pub(crate) struct Renewal {
+#[derive(Debug, PartialEq, Eq)]
+pub struct Renewal {
     pub(crate) replaces: Serial,
     /// The key that claims to be that certificate's; only the CA's record shows whether it is.
     pub(crate) current: SpkiPin,
@@ -46,12 +46,12 @@ fn statement(cluster: &ClusterId, replaces: &Serial, next: SpkiPin) -> String {
 
 impl Renewal {
     /// Signs a request, and returns its text.
-    pub(crate) fn sign(
+    pub fn sign(
         cluster: &ClusterId,
         replaces: &Serial,
         current: &TlsKey,
         next: &TlsKey,
-    ) -> Result<String, Fail> {
+    ) -> Result<String> {
         let statement = statement(cluster, replaces, next.pin());
         let encoded = EncodedRenewal {
             replaces: replaces.to_string(),
@@ -59,15 +59,17 @@ impl Renewal {
             by_current_key: current.request(&statement)?,
             by_next_key: next.request(&statement)?,
         };
-        serde_json::to_string(&encoded).map_err(Fail::failed)
+        serde_json::to_string(&encoded).map_err(Error::failed)
     }
 
-    pub(crate) fn verify(text: &str, cluster: &ClusterId) -> Result<Self, &'static str> {
+    /// Parses a request, and verifies both of its signatures.
+    pub fn verify(text: &str, cluster: &ClusterId) -> Result<Self, &'static str> {
         const MALFORMED: &str = "it is not a renewal request";
         let encoded: EncodedRenewal = serde_json::from_str(text).or(Err(MALFORMED))?;
         let replaces = hex::decode(&encoded.replaces).or(Err(MALFORMED))?;
         let replaces = Serial::from_bytes(&replaces).or(Err(MALFORMED))?;
         let pin: SpkiPin = encoded.pin.parse().or(Err(MALFORMED))?;
+
         let statement = statement(cluster, &replaces, pin);
         let current = SpkiPin::of_spki(&csr::verify(&encoded.by_current_key, &statement)?);
         let renewal =
@@ -84,38 +86,52 @@ impl Renewal {
 /// A file between the offline CA and a host that reaches the coordinator. Nothing in it is trusted.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "format", deny_unknown_fields)]
-pub(crate) enum RenewalFile {
+pub enum RenewalFile {
     /// From `cert fetch`: the waiting requests, and the policy that the coordinator reported.
     #[serde(rename = "quorate-renewals-1")]
-    Requests { policy: String, requests: Vec<String> },
+    Requests {
+        /// The policy document.
+        policy: String,
+        /// The text of each [`Renewal`].
+        requests: Vec<String>,
+    },
     /// From `cert sign`, as PEM.
     #[serde(rename = "quorate-certificates-1")]
-    Certificates { crl: String, certificates: Vec<String> },
+    Certificates {
+        /// The new revocation list.
+        crl: String,
+        /// The renewed certificates.
+        certificates: Vec<String>,
+    },
 }
 
 impl RenewalFile {
     /// Returns `None` for a file that is not JSON, as all other files of the CA are.
-    pub(crate) fn read(path: &Path) -> Result<Option<Self>, Fail> {
-        let text = bounded::read_text(path, MAX_FILE)?;
+    pub fn read(path: &Path) -> Result<Option<Self>> {
+        let text = disk::read_text(path, MAX_FILE)?;
         let text = text.trim_start_matches('\u{feff}').trim_start();
-        let parsed = text.starts_with('{').then(|| serde_json::from_str(text)).transpose();
-        parsed.map_err(|error| {
-            let (path, line) = (path.display(), error.line());
-            Fail::invalid(format_args!("{path} is damaged at line {line}, or not a renewal file"))
+        if !text.starts_with('{') {
+            return Ok(None);
+        }
+        serde_json::from_str(text).map(Some).map_err(|error| {
+            let path = path.display();
+            let line = error.line();
+            Error::invalid(format_args!("{path} is damaged at line {line}, or not a renewal file"))
                 .hint("copy the file from `quorate cert fetch` or `quorate cert sign` again")
         })
     }
 
     /// Fails if `path` holds anything but an earlier renewal file.
-    pub(crate) fn check_output(path: &Path) -> Result<(), Fail> {
+    pub(crate) fn check_output(path: &Path) -> Result<()> {
         if path.symlink_metadata().is_err() || matches!(Self::read(path), Ok(Some(_))) {
             return Ok(());
         }
-        Err(Fail::write(path, &std::io::ErrorKind::AlreadyExists.into()))
+        Err(Error::already_exists(path))
     }
 
-    pub(crate) fn write(&self, path: &Path) -> Result<(), Fail> {
+    /// Writes the file, replacing only an earlier renewal file.
+    pub fn write(&self, path: &Path) -> Result<()> {
         Self::check_output(path)?;
-        disk::replace(path, &serde_json::to_vec_pretty(self).map_err(Fail::failed)?)
+        disk::replace(path, &serde_json::to_vec_pretty(self).map_err(Error::failed)?)
     }
 }

@@ -4,7 +4,7 @@
 //! whole file. Anyone can write a request with any fields; only its code, compared with its owner,
 //! shows whose it is.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quorate_host::settings::Reader;
 use quorate_policy::{
@@ -14,38 +14,46 @@ use quorate_policy::{
 use quorate_tls::identity::{Role, SpkiPin};
 use sha2::{Digest as _, Sha256};
 
-use super::{TlsKey, csr, field, grouped, has_format, parse_grouped, read_text};
-use crate::{
-    fail::{Exit, Fail},
-    host_port::HostPort,
+use super::{
+    MAX_REQUESTS, TlsKey, csr, field, grouped, has_format, is_file_of, parse_grouped, read_text,
 };
+use crate::{Error, HostPort, Result};
 
 const FORMAT: &str = "quorate-request-1";
 
 /// The author of a request, with its public keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Party {
+pub enum Party {
     /// A node. It `joins` if its store was created for a cluster that is already in use.
     Node {
+        /// Its Ed25519 key.
         identity: [u8; 32],
+        /// Its X25519 key.
         exchange: [u8; 32],
+        /// Whether it comes after the founding.
         joins: bool,
     },
+    /// A coordinator.
     Coordinator {
+        /// Where nodes and clients reach it.
         address: HostPort,
     },
     /// An approver who may sign the first policy.
     Governor(CredentialKey),
+    /// Any other approver.
     Approver(CredentialKey),
     /// A backend, with its initiator key.
     Backend(CredentialKey),
+    /// An operator, who has only a certificate.
     Operator,
     /// The holder of a certificate with this role, or a node that has lost its directory.
     Renewal(Role),
 }
 
 impl Party {
-    pub(crate) const fn word(&self) -> &'static str {
+    /// The kind of party, as its request file names it.
+    #[must_use]
+    pub const fn word(&self) -> &'static str {
         match self {
             Self::Node { .. } => "node",
             Self::Coordinator { .. } => "coordinator",
@@ -58,7 +66,8 @@ impl Party {
     }
 
     /// The key with which the party signs statements or payment requests.
-    pub(crate) const fn signing_key(&self) -> Option<&CredentialKey> {
+    #[must_use]
+    pub const fn signing_key(&self) -> Option<&CredentialKey> {
         match self {
             Self::Governor(key) | Self::Approver(key) | Self::Backend(key) => Some(key),
             Self::Node { .. } | Self::Coordinator { .. } | Self::Operator | Self::Renewal(_) => {
@@ -113,13 +122,15 @@ impl Party {
 
 /// A request whose proof of possession is valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Request {
-    pub(crate) cluster_id: ClusterId,
+pub struct Request {
+    /// The cluster that the keys are for.
+    pub cluster_id: ClusterId,
     /// The name that the party gave itself.
-    pub(crate) name: PrincipalId,
-    pub(crate) party: Party,
+    pub name: PrincipalId,
+    /// Its role and public keys.
+    pub party: Party,
     /// The TLS key's `SubjectPublicKeyInfo`.
-    pub(crate) spki: Vec<u8>,
+    pub spki: Vec<u8>,
     csr: String,
 }
 
@@ -135,64 +146,75 @@ fn common_name(cluster_id: &ClusterId, name: &PrincipalId, party: &Party) -> Str
 
 impl Request {
     /// Creates a request for a certificate for `key`.
-    pub(crate) fn sign(
+    pub fn sign(
         cluster_id: ClusterId,
         name: PrincipalId,
         party: Party,
         key: &TlsKey,
-    ) -> Result<Self, Fail> {
+    ) -> Result<Self> {
         let subject = common_name(&cluster_id, &name, &party);
         let csr = key.request(&subject)?;
-        let spki = csr::verify(&csr, &subject).map_err(Fail::failed)?;
+        let spki = csr::verify(&csr, &subject).map_err(Error::failed)?;
         Ok(Self { cluster_id, name, party, spki, csr })
     }
 
     /// Returns whether a file claims to be a request.
-    pub(crate) fn is_at(path: &Path) -> bool {
-        read_text(path).is_ok_and(|text| has_format(&text, FORMAT))
+    #[must_use]
+    pub fn is_at(path: &Path) -> bool {
+        is_file_of(path, FORMAT)
     }
 
     /// Reads and verifies a request.
-    pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
+    pub fn read(path: &Path) -> Result<Self> {
         Self::parse(path, &read_text(path)?)
     }
 
     /// Parses and verifies a request. `path` names it in errors.
-    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, Fail> {
+    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self> {
         if !has_format(text, FORMAT) {
-            return Err(Fail::invalid(format_args!("{} is not a request file", path.display()))
+            return Err(Error::invalid(format_args!("{} is not a request file", path.display()))
                 .hint("pass a .request file from `quorate setup` or `quorate cert request`"));
         }
         let (cluster_id, name, party, csr) = super::parse(path, text, |reader| {
             let cluster_id = field(reader, "cluster_id", ClusterId::parse);
             let name = field(reader, "name", PrincipalId::parse);
-            let (party, csr) = (Party::read(reader), reader.text("", "csr", None));
+            let party = Party::read(reader);
+            let csr = reader.text("", "csr", None);
             Some((cluster_id?, name?, party?, csr?))
         })?;
         let spki = csr::verify(&csr, &common_name(&cluster_id, &name, &party)).map_err(|why| {
-            Fail::new(Exit::Security, format_args!("{} was altered: {why}", path.display()))
+            Error::security(format_args!("{} was altered: {why}", path.display()))
                 .hint("ask its owner for the file again, and compare its request code with them")
         })?;
         Ok(Self { cluster_id, name, party, spki, csr })
     }
 
+    /// Fails if one command is given too many request files.
+    pub(crate) fn check_count(paths: &[PathBuf]) -> Result<()> {
+        if paths.len() > MAX_REQUESTS {
+            return Err(Error::usage(format_args!("more than {MAX_REQUESTS} request files")));
+        }
+        Ok(())
+    }
+
     /// Fails unless the request at `path` is for this cluster.
-    pub(crate) fn check_cluster(&self, path: &Path, expected: &ClusterId) -> Result<(), Fail> {
+    pub(crate) fn check_cluster(&self, path: &Path, expected: &ClusterId) -> Result<()> {
         if self.cluster_id == *expected {
             return Ok(());
         }
-        let (path, found) = (path.display(), &self.cluster_id);
-        Err(Fail::invalid(format_args!("{path} is for cluster {found}, not for {expected}"))
+        let path = path.display();
+        let found = &self.cluster_id;
+        Err(Error::invalid(format_args!("{path} is for cluster {found}, not for {expected}"))
             .hint("all parties must pass the same --cluster-id; keys cannot move to another id"))
     }
 
     /// Fails if [`Self::write`] would refuse this path.
-    pub(crate) fn check_output(path: &Path) -> Result<(), Fail> {
+    pub(crate) fn check_output(path: &Path) -> Result<()> {
         super::check_replaceable(path, FORMAT)
     }
 
     /// Writes the request, replacing only an earlier request.
-    pub(crate) fn write(&self, path: &Path) -> Result<(), Fail> {
+    pub fn write(&self, path: &Path) -> Result<()> {
         super::write(path, FORMAT, &self.render())
     }
 
@@ -205,12 +227,14 @@ impl Request {
     }
 
     /// The pin of the TLS key.
-    pub(crate) fn pin(&self) -> SpkiPin {
+    #[must_use]
+    pub fn pin(&self) -> SpkiPin {
         SpkiPin::of_spki(&self.spki)
     }
 
     /// The first 128 bits of a SHA-256 over the TLS key and all fields.
-    pub(crate) fn code(&self) -> [u8; 16] {
+    #[must_use]
+    pub fn code(&self) -> [u8; 16] {
         let hash = Sha256::new()
             .chain_update(self.pin().as_bytes())
             .chain_update(signed_fields(&self.cluster_id, &self.name, &self.party))
@@ -221,7 +245,8 @@ impl Request {
     }
 
     /// The code as its owner reads it out.
-    pub(crate) fn code_text(&self) -> String {
+    #[must_use]
+    pub fn code_text(&self) -> String {
         grouped(&self.code(), 2)
     }
 }

@@ -2,18 +2,21 @@
 
 use std::{collections::BTreeMap, fmt, path::Path, str::FromStr};
 
-use quorate_policy::{cluster::ClusterFile, credential::CredentialKey};
+use quorate_policy::{
+    cluster::{ClusterFile, Governor},
+    credential::CredentialKey,
+};
 use quorate_proto::convert::reshare::roster_of;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::{grouped, parse_grouped, pem, read_text};
-use crate::{fail::Fail, host_port::HostPort};
+use crate::{Error, HostPort, Result};
 
 /// The SHA-256 of a founding file, or of the cluster file followed by the CA certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Fingerprint([u8; 32]);
+pub struct Fingerprint([u8; 32]);
 
 impl Fingerprint {
     pub(super) fn of(text: &str) -> Self {
@@ -21,7 +24,8 @@ impl Fingerprint {
     }
 
     /// The 64 digits without separators, as `sha256sum` prints them.
-    pub(crate) fn hex(&self) -> String {
+    #[must_use]
+    pub fn hex(&self) -> String {
         hex::encode(self.0)
     }
 }
@@ -43,18 +47,19 @@ impl fmt::Display for Fingerprint {
 /// The files that decide whom a host trusts. Both are hashed and installed in their canonical form,
 /// so a host never stores a byte that the fingerprint does not cover.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct TrustRoot {
-    pub(crate) cluster: ClusterFile,
+pub struct TrustRoot {
+    /// The cluster file.
+    pub cluster: ClusterFile,
     pub(super) authorities: Vec<CertificateDer<'static>>,
 }
 
 impl TrustRoot {
     /// Reads a cluster file and a CA file.
-    pub(crate) fn read(cluster: &Path, ca: &Path) -> Result<Self, Fail> {
+    pub fn read(cluster: &Path, ca: &Path) -> Result<Self> {
         Ok(Self {
             cluster: read_cluster(cluster)?,
             authorities: certificates(&read_text(ca)?)
-                .map_err(|why| Fail::invalid(format_args!("{}: {why}", ca.display())))?,
+                .map_err(|why| Error::invalid_file(ca, why))?,
         })
     }
 
@@ -71,12 +76,15 @@ impl TrustRoot {
         self.authorities.iter().map(|der| pem("CERTIFICATE", der)).collect()
     }
 
-    pub(crate) fn fingerprint(&self) -> Fingerprint {
+    /// The hash that all parties compare.
+    #[must_use]
+    pub fn fingerprint(&self) -> Fingerprint {
         Fingerprint::of(&(self.cluster.render() + &self.ca_pem()))
     }
 
     /// Describes everything that the fingerprint covers, one entry a line.
-    pub(crate) fn lines(&self) -> Vec<String> {
+    #[must_use]
+    pub fn lines(&self) -> Vec<String> {
         let ClusterFile { cluster_id, threshold, minority_threshold, coordinator, nodes, genesis } =
             &self.cluster;
         let minority = if *minority_threshold { "; a MINORITY of them is allowed" } else { "" };
@@ -87,11 +95,11 @@ impl TrustRoot {
         ];
 
         lines.extend(nodes.iter().map(|node| {
-            let (identity, exchange) = (hex::encode(node.identity), hex::encode(node.exchange));
+            let identity = hex::encode(node.identity);
+            let exchange = hex::encode(node.exchange);
             format!("node {:<7} identity {identity} exchange {exchange}", node.index)
         }));
-        lines.extend(genesis.governors.iter().map(|governor| {
-            let (person, credential, key) = (&governor.person, &governor.credential, &governor.key);
+        lines.extend(genesis.governors.iter().map(|Governor { person, credential, key }| {
             format!(
                 "governor     {person}/{credential} {} check code {}",
                 key.kind(),
@@ -100,7 +108,9 @@ impl TrustRoot {
         }));
 
         lines.push(format!("coordinator  server name {}", coordinator.server_name));
-        lines.extend(coordinator.addresses().map(|it| format!("coordinator  address {it}")));
+        lines.extend(
+            coordinator.addresses().map(|address| format!("coordinator  address {address}")),
+        );
         let pins = coordinator.pins.iter().map(hex::encode);
         lines.extend(pins.map(|pin| format!("coordinator  pin {pin}")));
         lines.extend(self.ca_hashes().map(|hash| format!("CA           SHA-256 {hash}")));
@@ -112,12 +122,15 @@ impl TrustRoot {
     }
 
     /// The content of [`Self::lines`] and the fingerprint, as JSON.
-    pub(crate) fn json(&self) -> Value {
+    #[must_use]
+    pub fn json(&self) -> Value {
         let ClusterFile { cluster_id, threshold, minority_threshold, coordinator, nodes, genesis } =
             &self.cluster;
         let nodes = nodes.iter().map(|node| {
-            let (identity, exchange) = (hex::encode(node.identity), hex::encode(node.exchange));
-            json!({"index": node.index, "identity": identity, "exchange": exchange})
+            json!({
+                "index": node.index, "identity": hex::encode(node.identity),
+                "exchange": hex::encode(node.exchange),
+            })
         });
         let governors = genesis.governors.iter().map(|governor| {
             json!({
@@ -138,20 +151,22 @@ impl TrustRoot {
 }
 
 /// Reads a cluster file that may have travelled by mail.
-pub(crate) fn read_cluster(path: &Path) -> Result<ClusterFile, Fail> {
+pub(crate) fn read_cluster(path: &Path) -> Result<ClusterFile> {
     ClusterFile::parse(read_text(path)?.as_bytes())
-        .map_err(|error| Fail::invalid(format_args!("{}: {error}", path.display())))
+        .map_err(|error| Error::invalid_file(path, error))
 }
 
 /// Parses one or more PEM certificates.
-pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, &'static str> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-    all.ok().filter(|all| !all.is_empty()).ok_or("expected a PEM certificate")
+pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, &'static str> {
+    match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
+        Ok(all) if !all.is_empty() => Ok(all),
+        _ => Err("expected a PEM certificate"),
+    }
 }
 
 /// Checks what the cluster file's parser does not: that nodes can start with these keys, that no
 /// node shares a key with a governor, and that the coordinators can be dialled.
-pub(crate) fn check_entries(cluster: &ClusterFile) -> Result<(), String> {
+pub fn check_entries(cluster: &ClusterFile) -> Result<(), String> {
     roster_of(cluster).map_err(|error| error.to_string())?;
     let identities = cluster.nodes.iter();
     let identities: BTreeMap<String, u16> = identities
@@ -162,8 +177,10 @@ pub(crate) fn check_entries(cluster: &ClusterFile) -> Result<(), String> {
             return Err(format!("governor {} has the same key as node {index}", governor.person));
         }
     }
-    cluster.coordinator.addresses().try_for_each(|address| {
-        let parsed = HostPort::parse_dialable(address).map(drop);
-        parsed.map_err(|why| format!("coordinator address {address}: {why}"))
-    })
+
+    for address in cluster.coordinator.addresses() {
+        HostPort::parse_dialable(address)
+            .map_err(|why| format!("coordinator address {address}: {why}"))?;
+    }
+    Ok(())
 }

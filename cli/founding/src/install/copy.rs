@@ -13,7 +13,7 @@ use quorate_node_cli::user::User;
 use rustix::fs::{Mode, OFlags};
 use tempfile::TempDir;
 
-use crate::fail::Fail;
+use crate::{Error, Result};
 
 /// The maximum nesting depth of directories.
 const MAX_DEPTH: usize = 16;
@@ -39,28 +39,29 @@ impl Ownership {
         Self { writes: true, ..Self::settings(service) }
     }
 
-    pub(super) fn finish_folder(self, path: &Path) -> Result<(), Fail> {
+    pub(super) fn finish_folder(self, path: &Path) -> Result<()> {
         let mode = if self.writes { 0o700 } else { 0o750 };
-        let given = open(path).and_then(|folder| self.give(&folder, self.writes, mode));
-        given.map_err(|e| Fail::write(path, &e))
+        open(path)
+            .and_then(|folder| self.set_access(&folder, self.writes, mode))
+            .map_err(|error| Error::write(path, &error))
     }
 
-    fn give(self, file: &File, owned: bool, mode: u32) -> io::Result<()> {
-        fchown(file, owned.then_some(self.user), self.group)?;
+    fn set_access(self, file: &File, owned: bool, mode: u32) -> io::Result<()> {
+        fchown(file, if owned { Some(self.user) } else { None }, self.group)?;
         file.set_permissions(Permissions::from_mode(mode))?;
         file.sync_all()
     }
 
     /// Writes a new file, which is private if the original is.
-    fn write(self, mut bytes: impl Read, original: &fs::Metadata, to: &Path) -> Result<(), Fail> {
+    fn write(self, mut bytes: impl Read, original: &fs::Metadata, to: &Path) -> Result<()> {
         let owned = self.writes || original.permissions().mode() & 0o077 == 0;
         let mut options = File::options();
         let created = options.write(true).create_new(true).mode(0o600).open(to);
         let written = created.and_then(|mut file| {
             io::copy(&mut bytes, &mut file)?;
-            self.give(&file, owned, if owned { 0o600 } else { 0o640 })
+            self.set_access(&file, owned, if owned { 0o600 } else { 0o640 })
         });
-        written.map_err(|e| Fail::write(to, &e))
+        written.map_err(|error| Error::write(to, &error))
     }
 }
 
@@ -123,36 +124,35 @@ fn compare(from: &Path, to: &Path) -> io::Result<bool> {
 }
 
 /// Writes `text` with the ownership and mode that a copy of `original` would get.
-pub(super) fn text(text: &str, original: &Path, to: &Path, rights: Ownership) -> Result<(), Fail> {
-    let metadata = original.metadata().map_err(|e| Fail::read(original, &e))?;
-    rights.write(text.as_bytes(), &metadata, to)
+pub(super) fn text(text: &str, original: &Path, to: &Path, ownership: Ownership) -> Result<()> {
+    let metadata = original.metadata().map_err(|error| Error::read(original, &error))?;
+    ownership.write(text.as_bytes(), &metadata, to)
 }
 
 /// Copies a file, or a directory recursively.
-pub(super) fn tree(from: &Path, to: &Path, rights: Ownership) -> Result<(), Fail> {
-    below(from, to, rights, MAX_DEPTH)
+pub(super) fn tree(from: &Path, to: &Path, ownership: Ownership) -> Result<()> {
+    copy_tree(from, to, ownership, MAX_DEPTH)
 }
 
-fn below(from: &Path, to: &Path, rights: Ownership, depth: usize) -> Result<(), Fail> {
-    let unread = |error: io::Error| Fail::read(from, &error);
-    let wrong = |what| Fail::invalid(format_args!("{} {what}", from.display()));
-    let kind = from.symlink_metadata().map_err(unread)?.file_type();
+fn copy_tree(from: &Path, to: &Path, ownership: Ownership, depth: usize) -> Result<()> {
+    let unreadable = |error: io::Error| Error::read(from, &error);
+    let wrong = |what| Error::invalid(format_args!("{} {what}", from.display()));
+    let kind = from.symlink_metadata().map_err(unreadable)?.file_type();
     if kind.is_file() {
-        let file = open(from).map_err(unread)?;
-        return rights.write(&file, &file.metadata().map_err(unread)?, to);
+        let file = open(from).map_err(unreadable)?;
+        return ownership.write(&file, &file.metadata().map_err(unreadable)?, to);
     }
     // Following a link would let root hand any file to the service.
     if !kind.is_dir() {
         return Err(wrong("is a link, device or other special file")
             .hint("nothing was changed; replace it with a regular file, or remove it"));
     }
-    let depth = depth.checked_sub(1);
-    let depth = depth.ok_or_else(|| wrong("is nested too deeply"))?;
-    let made = fs::DirBuilder::new().mode(0o700).create(to);
-    made.map_err(|e| Fail::write(to, &e))?;
-    for entry in from.read_dir().map_err(unread)? {
-        let name = entry.map_err(unread)?.file_name();
-        below(&from.join(&name), &to.join(&name), rights, depth)?;
+
+    let depth = depth.checked_sub(1).ok_or_else(|| wrong("is nested too deeply"))?;
+    fs::DirBuilder::new().mode(0o700).create(to).map_err(|error| Error::write(to, &error))?;
+    for entry in from.read_dir().map_err(unreadable)? {
+        let name = entry.map_err(unreadable)?.file_name();
+        copy_tree(&from.join(&name), &to.join(&name), ownership, depth)?;
     }
-    rights.finish_folder(to)
+    ownership.finish_folder(to)
 }

@@ -11,18 +11,23 @@ use quorate_relayer::Config as RelayerConfig;
 use zeroize::Zeroizing;
 
 use super::{SOURCE_FILE, settings};
-use crate::fail::Fail;
+use crate::{Error, Result};
 
 /// The maximum number of entries at the top of a service's directory.
 const MAX_ENTRIES: usize = 256;
 /// The suffix of the files in which a node counts PIN attempts.
 const PIN_TRIES: &str = ".tries";
 
+/// A service that has a packaged unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub enum Role {
+    /// A coordinator.
     Coordinator,
+    /// A signer node.
     Node,
+    /// An observer.
     Observer,
+    /// A relayer.
     Relayer,
 }
 
@@ -36,7 +41,9 @@ impl Role {
         }
     }
 
-    pub(super) const fn file(self) -> &'static str {
+    /// The name of its configuration.
+    #[must_use]
+    pub const fn file(self) -> &'static str {
         match self {
             Self::Coordinator => "coordinator.toml",
             Self::Node => "node.toml",
@@ -62,8 +69,8 @@ struct Paths {
     read: Vec<PathBuf>,
 }
 
-fn config_error(error: ConfigError) -> Fail {
-    Fail::from(quorate_node_cli::config::config_error(error))
+fn config_error(error: ConfigError) -> Error {
+    Error::from(quorate_node_cli::config::config_error(error))
 }
 
 fn load_relayer(path: &Path) -> Result<RelayerConfig, ConfigError> {
@@ -75,7 +82,7 @@ fn load_relayer(path: &Path) -> Result<RelayerConfig, ConfigError> {
 }
 
 impl Paths {
-    fn load(role: Role, config: &Path) -> Result<Self, Fail> {
+    fn load(role: Role, config: &Path) -> Result<Self> {
         let public = |cluster, ca, crl| {
             [("cluster", cluster), ("tls.ca", ca), ("tls.crl", crl)]
                 .map(|(key, path): (&str, PathBuf)| (key.to_owned(), path))
@@ -86,7 +93,10 @@ impl Paths {
                 let config = quorate_signer_node::Config::load(config).map_err(config_error)?;
                 Self {
                     index: Some(config.index),
-                    backup_recipients: config.backup.map(|it| it.recipients).unwrap_or_default(),
+                    backup_recipients: config
+                        .backup
+                        .map(|backup| backup.recipients)
+                        .unwrap_or_default(),
                     store: config.store,
                     written: audit_paths(&config.audit).collect(),
                     public: public(config.cluster, config.tls.ca, config.tls.crl),
@@ -128,7 +138,7 @@ impl Paths {
 
 /// Checks that a file is public. Root copies it to where the service's user can read it, and the
 /// configuration's author could have named any file.
-fn check_public(key: &str, path: &Path) -> Result<(), Fail> {
+fn check_public(key: &str, path: &Path) -> Result<()> {
     let text = Zeroizing::new(read_text(path).unwrap_or_default());
     let is_only = |label| text.contains(label) && !text.contains("PRIVATE KEY-----");
     let is_public = match key {
@@ -139,7 +149,7 @@ fn check_public(key: &str, path: &Path) -> Result<(), Fail> {
     if is_public {
         return Ok(());
     }
-    Err(Fail::invalid(format_args!("{} is not the public file that {key} should name", path.display()))
+    Err(Error::invalid(format_args!("{} is not the public file that {key} should name", path.display()))
         .hint("name the cluster file, the CA certificate and the revocation list; none may contain a private key"))
 }
 
@@ -150,20 +160,23 @@ fn audit_paths(audit: &quorate_service::record::Settings) -> impl Iterator<Item 
 }
 
 /// The destination of each file.
-pub(super) struct Plan {
-    pub(super) role: Role,
+#[derive(Debug)]
+pub struct Plan {
+    /// The kind of service.
+    pub role: Role,
     /// The default instance name of the unit.
     pub(super) instance: String,
-    pub(super) folder: PathBuf,
+    /// The source directory.
+    pub folder: PathBuf,
     pub(super) config: PathBuf,
     pub(super) store: PathBuf,
     /// The recovery keys in a node's `[backup]` table.
     pub(super) backup_recipients: Vec<[u8; 32]>,
     /// The files for the configuration directory, apart from the configuration itself, with their
     /// sources.
-    pub(super) settings: BTreeMap<String, PathBuf>,
+    pub settings: BTreeMap<String, PathBuf>,
     /// The names that move to the state directory.
-    pub(super) state: Vec<String>,
+    pub state: Vec<String>,
     /// The keys whose paths move to the state directory, with their relative paths.
     moved: Vec<KeyedPath>,
     /// The keys of public files, with the names of their copies.
@@ -171,26 +184,26 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    pub(super) fn of(folder: &Path) -> Result<Self, Fail> {
-        let folder = folder.canonicalize().map_err(|e| Fail::read(folder, &e))?;
+    pub(super) fn of(folder: &Path) -> Result<Self> {
+        let folder = folder.canonicalize().map_err(|error| Error::read(folder, &error))?;
         let role = role_of(&folder)?;
         let config = folder.join(role.file());
         let paths = Paths::load(role, &config)?;
 
-        let in_folder = paths.store.parent() == Some(&folder);
-        let store = name_of(&paths.store).filter(|_| in_folder).ok_or_else(|| {
-            Fail::invalid(format_args!(
-                "the store {} is not in {}",
-                paths.store.display(),
-                folder.display()
-            ))
-            .hint("move it there with its companion files, and update the configuration")
-        })?;
+        let store = match name_of(&paths.store) {
+            Some(name) if paths.store.parent() == Some(&folder) => name,
+            _ => {
+                let message =
+                    format!("the store {} is not in {}", paths.store.display(), folder.display());
+                return Err(Error::invalid(message)
+                    .hint("move it there with its companion files, and update the configuration"));
+            }
+        };
 
         let mut moved = Vec::new();
         for (key, path) in paths.all_written(role) {
             if has_parent_component(&path) {
-                return Err(Fail::invalid(format_args!(
+                return Err(Error::invalid(format_args!(
                     "{}: {key} points outside the directory",
                     config.display()
                 ))
@@ -201,7 +214,8 @@ impl Plan {
             }
         }
 
-        let (mut settings, mut state) = (BTreeMap::new(), Vec::new());
+        let mut settings = BTreeMap::new();
+        let mut state = Vec::new();
         for name in names_in(&folder)? {
             let path = folder.join(&name);
             let is_read = |read: &PathBuf| read.starts_with(&path);
@@ -222,8 +236,8 @@ impl Plan {
         let mut copied = Vec::new();
         for (key, path) in paths.public {
             // Includes a file outside the directory, which the copy replaces.
-            let ours = has_parent_component(&path) || path.parent() == Some(&folder);
-            if let Some(name) = name_of(&path).filter(|_| ours) {
+            let is_ours = has_parent_component(&path) || path.parent() == Some(&folder);
+            if is_ours && let Some(name) = name_of(&path) {
                 check_public(&key, &path)?;
                 settings.insert(name.clone(), path);
                 copied.push((key, name));
@@ -249,8 +263,8 @@ impl Plan {
     }
 
     /// Returns the configuration rewritten for the new locations. It may contain a password.
-    pub(super) fn configuration(&self, state: &Path) -> Result<Zeroizing<String>, Fail> {
-        let wrong = |why: &str| Fail::invalid(format_args!("{}: {why}", self.config.display()));
+    pub(super) fn configuration(&self, state: &Path) -> Result<Zeroizing<String>> {
+        let wrong = |why: &str| Error::invalid(format_args!("{}: {why}", self.config.display()));
         let text = read_text(&self.config).map_err(|problem| wrong(&problem.message))?;
         let mut text = Zeroizing::new(text);
         let moved = self.moved.iter();
@@ -258,7 +272,7 @@ impl Plan {
         let copied = self.copied.iter();
         for (key, path) in moved.chain(copied.map(|(key, name)| (key, PathBuf::from(name)))) {
             let path = path.to_str();
-            let path = path.ok_or_else(|| Fail::invalid("--state-dir is not UTF-8"))?;
+            let path = path.ok_or_else(|| Error::invalid("--state-dir is not UTF-8"))?;
             text = settings::set(&text, key, path).ok_or_else(|| {
                 wrong(&format!("cannot add {key}")).hint("set that key explicitly to its default")
             })?;
@@ -267,23 +281,23 @@ impl Plan {
     }
 
     /// Checks that the new configuration finds its files and writes to the new location.
-    pub(super) fn check(&self, config: &Path, state: &Path) -> Result<(), Fail> {
+    pub(super) fn check(&self, config: &Path, state: &Path) -> Result<()> {
         let unchanged = "nothing was changed; put every file that the configuration names at the top of its directory, or use an absolute path";
-        let paths = Paths::load(self.role, config).map_err(|fail| fail.hint(unchanged))?;
+        let paths = Paths::load(self.role, config).map_err(|error| error.hint(unchanged))?;
         let written = paths.all_written(self.role);
         for (key, inner) in &self.moved {
             if !written.contains(&(key.clone(), state.join(inner))) {
-                return Err(Fail::failed(format_args!("{key} was not set")).hint(unchanged));
+                return Err(Error::failed(format_args!("{key} was not set")).hint(unchanged));
             }
         }
         Ok(())
     }
 }
 
-fn role_of(folder: &Path) -> Result<Role, Fail> {
+fn role_of(folder: &Path) -> Result<Role> {
     let roles = [Role::Node, Role::Coordinator, Role::Relayer, Role::Observer];
     let mut found = roles.into_iter().filter(|role| folder.join(role.file()).exists());
-    let wrong = |what: &str| Fail::invalid(format_args!("{} has {what}", folder.display()));
+    let wrong = |what: &str| Error::invalid(format_args!("{} has {what}", folder.display()));
     match (found.next(), found.next()) {
         (Some(role), None) => Ok(role),
         (Some(one), Some(other)) => {
@@ -295,12 +309,12 @@ fn role_of(folder: &Path) -> Result<Role, Fail> {
     }
 }
 
-fn names_in(folder: &Path) -> Result<Vec<String>, Fail> {
-    let unread = |error| Fail::read(folder, &error);
-    let wrong = |what: String| Fail::invalid(format_args!("{} has {what}", folder.display()));
+fn names_in(folder: &Path) -> Result<Vec<String>> {
+    let unreadable = |error| Error::read(folder, &error);
+    let wrong = |what: String| Error::invalid(format_args!("{} has {what}", folder.display()));
     let mut names = Vec::new();
-    for entry in folder.read_dir().map_err(unread)? {
-        let name = entry.map_err(unread)?.file_name().into_string();
+    for entry in folder.read_dir().map_err(unreadable)? {
+        let name = entry.map_err(unreadable)?.file_name().into_string();
         names.push(name.map_err(|name| wrong(format!("a name that is not UTF-8: {name:?}")))?);
         if names.len() > MAX_ENTRIES {
             return Err(wrong(format!("more than {MAX_ENTRIES} files"))

@@ -13,7 +13,9 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Option<Zeroizing<String
     let (tables, name) = key.rsplit_once('.').unwrap_or(("", key));
     let document = DeTable::parse(text).ok()?;
 
-    let (mut table, mut start) = (document.get_ref(), 0);
+    let mut table = document.get_ref();
+    // The offset of the line after the table's header.
+    let mut start = 0;
     for part in tables.split_terminator('.') {
         let Some((header, below)) = table.iter().find(|(key, _)| key.get_ref() == part) else {
             let added = format!("\n[{tables}]\n{name} = {value}\n");
@@ -23,7 +25,8 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Option<Zeroizing<String
             return None;
         };
         let line = text.get(header.span().end..)?.split_inclusive('\n').next();
-        (table, start) = (below, header.span().end.checked_add(line?.len())?);
+        start = header.span().end.checked_add(line?.len())?;
+        table = below;
     }
 
     match table.iter().find(|(key, _)| key.get_ref() == name) {
@@ -31,9 +34,12 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Option<Zeroizing<String
         None if start == 0 => splice(text, 0..0, &format!("{name} = {value}\n")),
         None => {
             let header = text.get(..start)?.lines().next_back()?.trim_start();
+            if !header.starts_with('[') {
+                return None;
+            }
             let end = if start == text.len() { "\n" } else { "" };
             let added = format!("{end}{name} = {value}\n");
-            splice(text, start..start, &added).filter(|_| header.starts_with('['))
+            splice(text, start..start, &added)
         }
     }
 }

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use quorate_founding::enrollment::parse_grouped;
 
 use super::{
     people::CertIssueArgs,
     setup::{CertRenewArgs, CertRequestArgs, CertSignArgs},
 };
-use crate::enrollment::parse_grouped;
 
 /// `quorate cert`.
 #[derive(Debug, Subcommand)]

@@ -3,13 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::enrollment::parse_grouped;
-
-/// The parent of the packaged units' configurations.
-pub(crate) const UNIT_CONFIG_DIR: &str = "/etc/quorate";
-/// The parent of the packaged units' stores.
-pub(crate) const UNIT_STATE_DIR: &str = "/var/lib/quorate";
+use quorate_founding::{
+    enrollment::parse_grouped,
+    install::{UNIT_CONFIG_DIR, UNIT_STATE_DIR},
+};
 
 /// `quorate install`.
 #[derive(Debug, Args)]

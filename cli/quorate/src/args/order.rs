@@ -317,7 +317,7 @@ pub(crate) struct NodeEnrollArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) from: Option<PathBuf>,
     /// Enroll only if the request has this code, which the node's operator reads out to you
-    #[arg(long, value_name = "CODE", value_parser = crate::enrollment::parse_grouped::<16>)]
+    #[arg(long, value_name = "CODE", value_parser = quorate_founding::enrollment::parse_grouped::<16>)]
     pub(crate) code: Option<[u8; 16]>,
     /// The public recovery key for the founding file, or its file; only with a .requests file
     /// [default: that of the CA's last founding file]

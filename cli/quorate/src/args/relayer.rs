@@ -3,6 +3,7 @@
 use std::{fmt, path::PathBuf};
 
 use clap::{Args, Subcommand};
+use quorate_founding::enrollment::ServiceRole;
 use quorate_node_cli::args::RunArgs;
 use quorate_policy::{
     document::units::written::WrittenAmount,
@@ -11,7 +12,6 @@ use quorate_policy::{
 };
 
 use super::change::ChangeArgs;
-use crate::enrollment::ServiceRole;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RelayerCommand {

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, Subcommand};
+use quorate_founding::{
+    HostPort,
+    enrollment::{Fingerprint, parse_grouped},
+};
 use quorate_policy::id::{ClusterId, PrincipalId};
 
 use super::{
     CompletionArgs, Place, device::DeviceCommand, install::ManualArgs, relayer::SecretArg,
-};
-use crate::{
-    enrollment::{Fingerprint, parse_grouped},
-    host_port::HostPort,
 };
 
 /// `quorate setup`.

@@ -10,7 +10,7 @@ use quorate_node_cli::{
 };
 
 use super::{
-    BackupCommand, CertCommand, ClusterCommand, Common, DecideArgs, DemoArgs, FreezeArgs, HelpArgs,
+    BackupCommand, CertCommand, ClusterCommand, Common, DecideArgs, FreezeArgs, HelpArgs,
     KeyCommand, NodeCommand, PolicyCommand, RequestCommand, ServiceCommand, SuspendArgs,
     UnfreezeArgs,
     address::AddressCommand,
@@ -77,7 +77,7 @@ pub(crate) enum Command {
     #[command(
         after_help = "Examples:\n  quorate demo\n  quorate demo --verbose\n  quorate demo --json > demo.json\n  quorate demo --lifecycle\n  quorate demo --keep-running --dir /tmp/quorate"
     )]
-    Demo(DemoArgs),
+    Demo(quorate_demo::args::DemoArgs),
     /// Found or join a cluster; every party makes its own keys, and only public files travel
     #[command(
         subcommand,

@@ -130,7 +130,7 @@ fn write_parts(key: &ExchangeKey, out: &Path, needed: u16, parts: u16) -> Result
     let split = format!("{:08x}", getrandom::u32().map_err(Fail::failed)?);
     let made = format_utc(now_ms()?);
 
-    crate::init::new_dir(out)?;
+    quorate_node_cli::disk::new_dir(out)?;
     let public = hex::encode(key.public());
     let mut files = Vec::new();
     for part in quorate_core::backup::split(key, params, &mut UnwrapErr(getrandom::SysRng)) {

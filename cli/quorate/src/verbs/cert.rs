@@ -2,28 +2,28 @@
 //! `exchange` on any host that reaches the coordinator, and the rest in the CA's directory.
 
 mod exchange;
-pub(crate) mod files;
-pub(super) mod holders;
-pub(super) mod renew;
+mod renew;
 pub(super) mod sign;
+mod status;
 mod sync;
 
-use quorate_node_cli::clock::now_ms;
-use quorate_policy::{cluster::ClusterFile, time};
-use quorate_tls::{
-    identity::{Leaf, Role, Serial},
-    pki::{Authority, Issued, Revocations, Validity},
+use quorate_file_guard::disk::folder_of;
+use quorate_founding::{
+    authority::{ClusterDir, Grant, KeyChange, RotateOptions, Rotated, format_time},
+    layout::HolderKind,
 };
+use quorate_policy::cluster::ClusterFile;
+use quorate_tls::identity::{Leaf, Serial};
 use serde_json::{Value, json};
 
-use self::{files::ClusterDir, holders::Holder};
 use crate::{
-    args::{CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, CertStatusArgs, NewKey},
+    args::{
+        CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, NewKey, Place,
+        people::CertIssueArgs,
+    },
     context::Context,
-    device_key,
     fail::{Exit, Fail},
     output::{Reply, shell_word},
-    sample,
 };
 
 const DAY: u64 = 86_400;
@@ -33,6 +33,8 @@ const DAY: u64 = 86_400;
 const EVERYWHERE: &str = "to every other host, into its service's directory";
 /// The alternative for a revocation list.
 const OR_PUBLISH: &str = "or send it through the coordinator with `quorate cert publish`";
+/// The next step after a change of the cluster file.
+const DISTRIBUTE: &str = "Send it to every host. Each party compares the fingerprint, with `quorate setup review cluster.toml --dir DIR`, and installs it with `quorate setup accept`.";
 
 /// Runs the subcommand.
 ///
@@ -40,430 +42,172 @@ const OR_PUBLISH: &str = "or send it through the coordinator with `quorate cert 
 /// A file is missing, invalid or cannot be written.
 pub(crate) async fn run(context: &Context, command: &CertCommand) -> Result<Reply, Fail> {
     match command {
-        CertCommand::Issue(args) => holders::issue(context, args),
-        CertCommand::Status(args) => status(context, args),
-        CertCommand::Rotate(args) => rotate(context, args),
-        CertCommand::Revoke(args) => revoke(context, args),
-        CertCommand::Crl(args) => crl(&ClusterDir::open(context, &args.place)?, args),
+        CertCommand::Issue(args) => issue(context, args),
+        CertCommand::Status(args) => status::run(&open(context, &args.place)?, args.warn_days),
+        CertCommand::Rotate(args) => rotate(&open(context, &args.place)?, args),
+        CertCommand::Revoke(args) => revoke(&open(context, &args.place)?, args),
+        CertCommand::Crl(args) => crl(&open(context, &args.place)?, args),
         CertCommand::Renew(args) => sync::run(context, args).await,
         CertCommand::Fetch { out } => exchange::fetch(context, out).await,
         CertCommand::Publish { file } => exchange::publish(context, file).await,
         CertCommand::Request(args) => renew::request(args),
-        CertCommand::Sign(args) => sign::run(context, args),
+        CertCommand::Sign(args) => sign::run(context, &open(context, &args.place)?, args),
         CertCommand::Accept { file, dir } => renew::accept(file, dir),
-        CertCommand::Unpin { pin, place } => sign::unpin(context, place, *pin),
+        CertCommand::Unpin { pin, place } => unpin(&open(context, place)?, *pin),
     }
 }
 
-/// The current Unix time in seconds.
-fn now() -> Result<u64, Fail> {
-    Ok(now_ms()? / 1000)
+/// Opens the CA's directory, which by default is that of the cluster file.
+pub(super) fn open(context: &Context, place: &Place) -> Result<ClusterDir, Fail> {
+    let dir = place.dir.as_deref().unwrap_or_else(|| folder_of(&context.common.cluster));
+    Ok(ClusterDir::open(dir)?)
 }
 
-fn day(seconds: u64) -> String {
-    time::format_utc(seconds.saturating_mul(1000))
-}
-
-/// The state of a certificate or of the revocation list.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum CertificateState {
-    Good,
-    ExpiresSoon,
-    Expired,
-    Revoked,
-}
-
-impl CertificateState {
-    const fn as_str(self) -> &'static str {
-        match self {
-            Self::Good => "good",
-            Self::ExpiresSoon => "expires soon",
-            Self::Expired => "EXPIRED",
-            Self::Revoked => "revoked",
-        }
-    }
-}
-
-/// One line of `cert status`.
-struct Row {
-    who: String,
-    /// The holder's kind, for a certificate issued by name.
-    kind: Option<&'static str>,
-    serial: String,
-    until: u64,
-    state: CertificateState,
-}
-
-impl Row {
-    fn new(
-        who: String,
-        serial: String,
-        until: u64,
-        revoked: bool,
-        (now, warn): (u64, u64),
-    ) -> Self {
-        let state = if revoked {
-            CertificateState::Revoked
-        } else if until <= now {
-            CertificateState::Expired
-        } else if until < now.saturating_add(warn) {
-            CertificateState::ExpiresSoon
-        } else {
-            CertificateState::Good
-        };
-        Self { who, kind: None, serial, until, state }
-    }
-}
-
-fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
-    let place = ClusterDir::open(context, &args.place)?;
-    let list = place.revocations()?;
-    let now = now()?;
-    let at = (now, u64::from(args.warn_days).saturating_mul(DAY));
-
-    let mut rows = vec![Row::new(
-        "revocation list".to_owned(),
-        format!("number {}", list.number),
-        list.next_update,
-        false,
-        at,
-    )];
-
-    let holders = holders::all(&place)?;
-    for (who, role) in without_record(place.default_holders(), &holders) {
-        let Some(leaf) = place.leaf(&who, role)? else {
-            continue;
-        };
-        let revoked = list.names(&leaf.serial);
-        rows.push(Row::new(who, leaf.serial.to_string(), leaf.not_after, revoked, at));
-    }
-    for holder in holders {
-        let Leaf { serial, not_after, .. } = holder.present;
-        rows.push(Row {
-            kind: Some(holder.kind).filter(|kind| *kind != holders::SERVICE),
-            ..Row::new(holder.name, serial.to_string(), not_after, holder.is_revoked, at)
-        });
-    }
-
-    // A revoked holder needs no action.
-    let good = rows.iter().all(|row| {
-        row.state == CertificateState::Good
-            || row.kind.is_some() && row.state == CertificateState::Revoked
-    });
-
-    let mut human = String::new();
-    for row in &rows {
-        human.push_str(&format!(
-            "{:<16} {:<13} until {} ({} days)  {}{}\n",
-            row.who,
-            row.state.as_str(),
-            day(row.until),
-            row.until.saturating_sub(now) / DAY,
-            row.serial,
-            row.kind.map(|kind| format!("  {kind}")).unwrap_or_default()
-        ));
-    }
-    if !good {
-        human.push_str("renew certificates with `quorate cert renew` or `quorate cert request` on their hosts or `quorate cert rotate WHO` here, and the revocation list with `quorate cert crl`\n");
-    }
-
-    let certificates: Vec<Value> = rows
-        .iter()
-        .map(|row| {
-            json!({
-                "who": row.who, "serial": row.serial, "not_after": row.until,
-                "days": row.until.saturating_sub(now) / DAY, "state": row.state.as_str(), "kind": row.kind,
-            })
-        })
-        .collect();
-    let reply = Reply::new(human, json!({"certificates": certificates, "good": good}));
-    Ok(if good { reply } else { reply.exit(Exit::CheckFailed) })
-}
-
-/// Omits the services that have a record, which supersedes their directory here.
-fn without_record(mut folders: Vec<(String, Role)>, holders: &[Holder]) -> Vec<(String, Role)> {
-    folders.retain(|(who, _)| holders.iter().all(|holder| holder.name != *who));
-    folders
-}
-
-/// The certificate holders that the command line selects.
-struct Selection {
-    /// Those that `cluster init` created, by directory.
-    folders: Vec<(String, Role)>,
-    holders: Vec<Holder>,
-}
-
-/// Resolves names. `all` omits revoked holders, so that a rotation cannot readmit them.
-fn named(place: &ClusterDir, names: &[String]) -> Result<Selection, Fail> {
-    // Revoking by serial number must work even if a record is damaged.
-    let mut holders = if names.is_empty() { Vec::new() } else { holders::all(place)? };
-    let mut others = names.to_vec();
-    others.retain(|name| holders.iter().all(|one| one.name != *name));
-    let mut folders = without_record(place.named(&others)?, &holders);
-    if names == ["all"] && holders.iter().any(|one| one.has_own_key) {
-        // The CA of a cluster from `quorate setup` has no `client` or `operator` directory.
-        folders.retain(|(who, _)| place.layout().identity(who).is_dir());
-    }
-    holders.retain(|one| names.contains(&one.name) || names == ["all"] && !one.is_revoked);
-    Ok(Selection { folders, holders })
-}
-
-fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
-    let place = ClusterDir::open(context, &args.place)?;
-    if let Some(step) = args.new_key {
-        return new_key(&place, args, step);
-    }
-
-    let authority = place.authority()?;
-    let _alone = place.lock()?;
-    let mut whom = named(&place, &args.who)?;
-    let skipped: Vec<String> =
-        whom.holders.extract_if(.., |one| one.has_own_key).map(|one| one.name).collect();
-    if let Some(name) = skipped.first()
-        && (args.who != ["all"] || whom.folders.is_empty() && whom.holders.is_empty())
-    {
-        return Err(holders::keeps_own_key(name));
-    }
-    if let Some(Holder { name, kind, .. }) = whom.holders.iter().find(|one| one.is_revoked) {
-        return Err(Fail::new(Exit::Conflict, format_args!("{name} was revoked"))
-            .hint(format_args!("`quorate cert issue --{kind} {name}` admits {name} again")));
-    }
-
-    let validity = Validity::days(now()?, u32::from(args.days));
-    let mut human = String::new();
-    let mut rows = Vec::new();
-    let mut replaced = Vec::new();
-    let mut tell = |who: &str, issued: &Issued, old: Option<&Leaf>| {
-        human.push_str(&format!(
-            "{who:<16} until {}  {}\n",
-            day(issued.leaf.not_after),
-            issued.leaf.serial
-        ));
-        rows.push(json!({
-            "who": who, "serial": issued.leaf.serial.to_string(), "not_after": issued.leaf.not_after,
-            "replaces": old.map(|leaf| leaf.serial.to_string()),
-        }));
+fn issue(context: &Context, args: &CertIssueArgs) -> Result<Reply, Fail> {
+    let grant = match (&args.approver, &args.client) {
+        (Some(name), _) => Grant::named(HolderKind::Approver, name)?,
+        (None, Some(name)) => Grant::named(HolderKind::Client, name)?,
+        (None, None) => return Err(Fail::new(Exit::Usage, "pass --client or --approver")),
     };
+    let ca = open(context, &args.place)?;
+    let (Leaf { serial, not_after, .. }, folder) = ca.issue(&grant, args.days)?;
 
-    for (who, role) in &whom.folders {
-        let old = place.leaf(who, *role)?;
-        let issued = match role {
-            // This key is pinned everywhere; `--new-key` replaces it.
-            Role::Coordinator => {
-                let names = [place.cluster.coordinator.server_name.as_str()];
-                let key = place.key(who)?;
-                let kept = device_key::certify(&authority, &names, validity, &key)?;
-                kept.map_or_else(|| authority.renew(*role, &names, validity, &key), Ok)
-            }
-            Role::Client => authority.issue_client(sample::INITIATOR, validity),
-            Role::Node(_) | Role::Operator => authority.issue(*role, &[], validity),
-        };
-        let issued = issued.map_err(Fail::failed)?;
-        if !args.dry_run {
-            place.install(who, &issued)?;
+    let Grant { kind, name, .. } = grant;
+    let human = format!(
+        "{kind} {name} has certificate {serial} until {}\n\
+         move {} to its machine securely: it contains a secret key\n\
+         there, run `quorate` in that directory, or set QUORATE_CLUSTER to its cluster.toml\n\
+         it needs a new copy of ca/crl.pem before {}\n\
+         a certificate only allows connections; signing needs a key in the policy (`quorate approver keygen`)",
+        format_time(not_after),
+        folder.display(),
+        format_time(ca.revocations()?.next_update),
+    );
+    let json = json!({
+        "who": name, "kind": kind.to_string(), "serial": serial.to_string(), "not_after": not_after, "dir": folder.to_string_lossy(),
+    });
+    Ok(Reply::new(human, json))
+}
+
+fn rotate(ca: &ClusterDir, args: &CertRotateArgs) -> Result<Reply, Fail> {
+    if let Some(step) = args.new_key {
+        return change_key(ca, args, step);
+    }
+    let options =
+        RotateOptions { days: args.days, revoke_old: args.revoke_old, dry_run: args.dry_run };
+    let rotation = ca.rotate(&args.who, options)?;
+
+    let mut lines = Vec::new();
+    let mut rows = Vec::new();
+    for Rotated { name, leaf, replaces, .. } in &rotation.rotated {
+        lines.push(format!("{name:<16} until {}  {}", format_time(leaf.not_after), leaf.serial));
+        rows.push(json!({
+            "who": name, "serial": leaf.serial.to_string(), "not_after": leaf.not_after,
+            "replaces": replaces.as_ref().map(Serial::to_string),
+        }));
+    }
+    for Rotated { name, dir, .. } in &rotation.rotated {
+        if let Some(dir) = dir {
+            lines.push(format!("the files of {name} are in {}", dir.display()));
         }
-        tell(who, &issued, old.as_ref());
-        replaced.extend(old.map(|leaf| leaf.serial).filter(|serial| *serial != issued.leaf.serial));
     }
 
-    let mut handed = String::new();
-    for holder in whom.holders {
-        let issued = authority.issue_client(&holder.name, validity).map_err(Fail::failed)?;
-        if !args.dry_run {
-            let folder = holders::write_holder_dir(&place, holder.kind, &holder.name, &issued)?;
-            handed.push_str(&format!("the files of {} are in {}\n", holder.name, folder.display()));
-        }
-        tell(&holder.name, &issued, Some(&holder.present));
-        replaced.extend(holder.valid.into_iter().map(|leaf| leaf.serial));
+    if !rotation.skipped.is_empty() {
+        let names = rotation.skipped.join(", ");
+        lines.push(format!("not renewed, because they use `quorate cert request`: {names}"));
     }
-
-    human.push_str(&handed);
-    if !skipped.is_empty() {
-        human.push_str(&format!(
-            "not renewed, because they use `quorate cert request`: {}\n",
-            skipped.join(", ")
-        ));
+    if let Some(number) = rotation.list_number {
+        lines.push(format!("the replaced certificates are revoked by list {number}"));
     }
-    if args.revoke_old && !args.dry_run {
-        let number = sign_list(&place, &authority, &replaced, validity)?;
-        human.push_str(&format!("the replaced certificates are revoked by list {number}\n"));
-    }
-    human.push_str(if args.dry_run {
+    let last = if args.dry_run {
         "nothing was written"
     } else {
         "copy each `tls.pem` and `tls.key` to its host; services reload them within a second and keep their open connections"
+    };
+    lines.push(last.to_owned());
+
+    let json = json!({
+        "issued": rows, "revoked": args.revoke_old, "dry_run": args.dry_run, "skipped": rotation.skipped,
     });
-
-    Ok(Reply::new(
-        human,
-        json!({"issued": rows, "revoked": args.revoke_old, "dry_run": args.dry_run, "skipped": skipped}),
-    ))
+    Ok(Reply::new(lines.join("\n"), json))
 }
 
-/// Signs a revocation list that adds these certificates, and returns its number.
-fn sign_list(
-    place: &ClusterDir,
-    authority: &Authority,
-    also: &[Serial],
-    validity: Validity,
-) -> Result<u64, Fail> {
-    let Revocations { number, mut serials, next_update } = place.revocations()?;
-    serials.extend(also.iter().cloned());
-    serials.sort();
-    serials.dedup();
-    let number = number.saturating_add(1);
-    // An earlier end than the present one would be a surprise.
-    let until = validity.until.max(next_update);
-    let validity = Validity { until, ..validity };
-    let text = authority.crl(&serials, number, validity).map_err(Fail::failed)?;
-    place.write_crl(&text)?;
-    Ok(number)
+/// Runs one step of replacing a coordinator's key.
+fn change_key(ca: &ClusterDir, args: &CertRotateArgs, step: NewKey) -> Result<Reply, Fail> {
+    let change = KeyChange::of(ca, &args.who)?;
+    let who = &change.name;
+    let dir = shell_word(ca.layout.root());
+    let cluster_file = ca.layout.cluster();
+
+    let human = match step {
+        NewKey::Prepare => {
+            change.prepare(args.days)?;
+            format!(
+                "{} now pins the current and the next key of the {who}: copy it {EVERYWHERE}, restart or reconnect clients, then\n  \
+                 quorate cert rotate {who} --new-key activate --dir {dir}",
+                cluster_file.display()
+            )
+        }
+        NewKey::Activate => {
+            let serial = change.activate()?.serial;
+            format!(
+                "the {who} presents its new key (certificate {serial}) on new connections; once everyone has reconnected, run\n  \
+                 quorate cert rotate {who} --new-key finish --dir {dir}"
+            )
+        }
+        NewKey::Finish => {
+            change.finish()?;
+            format!("{} no longer pins the old key: copy it {EVERYWHERE}", cluster_file.display())
+        }
+    };
+    Ok(Reply::new(human, json!({"pins": pins(&ca.reread()?)})))
 }
 
-fn crl(place: &ClusterDir, args: &CertCrlArgs) -> Result<Reply, Fail> {
-    let validity = Validity::days(now()?, u32::from(args.days));
-    let authority = place.authority()?;
-    let _alone = place.lock()?;
-    let number = sign_list(place, &authority, &[], validity)?;
-    let until = place.revocations()?.next_update;
+fn unpin(ca: &ClusterDir, pin: [u8; 32]) -> Result<Reply, Fail> {
+    let root = ca.unpin(pin)?;
+    let fingerprint = root.fingerprint();
+    let human = format!(
+        "{} no longer has the pin. {DISTRIBUTE}\nfingerprint  {fingerprint}",
+        ca.layout.cluster().display()
+    );
+    Ok(Reply::new(human, json!({"pins": pins(&root.cluster), "fingerprint": fingerprint.hex()})))
+}
+
+fn pins(cluster: &ClusterFile) -> Value {
+    cluster.coordinator.pins.iter().map(hex::encode).collect()
+}
+
+fn crl(ca: &ClusterDir, args: &CertCrlArgs) -> Result<Reply, Fail> {
+    let number = ca.revoke(&[], Vec::new(), args.days)?.list_number;
+    let until = ca.revocations()?.next_update;
     let human = format!(
         "revocation list {number} is good until {}; copy {} {EVERYWHERE}, {OR_PUBLISH}",
-        day(until),
-        place.crl().display()
+        format_time(until),
+        ca.layout.crl().display()
     );
     Ok(Reply::new(human, json!({"number": number, "next_update": until})))
 }
 
-fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
-    let place = ClusterDir::open(context, &args.place)?;
-    let mut serials = args
-        .serials
-        .iter()
-        .map(|text| {
-            let bytes = hex::decode(text).unwrap_or_default();
-            Serial::from_bytes(&bytes).map_err(|_| {
-                Fail::invalid(format_args!("{text} is not a serial number"))
-                    .hint("`quorate cert status` prints them")
-            })
-        })
-        .collect::<Result<Vec<_>, _>>()?;
+fn revoke(ca: &ClusterDir, args: &CertRevokeArgs) -> Result<Reply, Fail> {
+    let serials = args.serials.iter().map(|text| read_serial(text)).collect::<Result<_, _>>()?;
+    let revoked = ca.revoke(&args.who, serials, args.days)?;
 
-    let authority = place.authority()?;
-    let _alone = place.lock()?;
-    let whom = named(&place, &args.who)?;
-    for holder in &whom.holders {
-        let earlier = holder.valid.iter().filter(|leaf| **leaf != holder.present);
-        serials.extend(earlier.chain([&holder.present]).map(|leaf| leaf.serial.clone()));
-    }
-    for (who, role) in whom.folders {
-        let leaf = place.leaf(&who, role)?.ok_or_else(|| {
-            Fail::invalid(format_args!("no certificate of {who} found here"))
-                .hint("select the certificate with --serial")
-        })?;
-        serials.push(leaf.serial);
-    }
-
-    let validity = Validity::days(now()?, u32::from(args.days));
-    let number = sign_list(&place, &authority, &serials, validity)?;
-
-    let revoked: Vec<String> = serials.iter().map(ToString::to_string).collect();
+    let number = revoked.list_number;
+    let serials: Vec<String> = revoked.serials.iter().map(Serial::to_string).collect();
     let mut human = format!(
         "revoked by list {number}: {}\ncopy {} {EVERYWHERE}, {OR_PUBLISH}; connections with these certificates are closed within a second of its installation",
-        revoked.join(", "),
-        place.crl().display()
+        serials.join(", "),
+        ca.layout.crl().display()
     );
-    if !whom.holders.is_empty() {
+    if revoked.has_recorded_holder {
         human.push_str("\nkeys and passkeys in the policy remain valid, also over HTTP: disable them with `quorate suspend`");
     }
-    Ok(Reply::new(human, json!({"number": number, "revoked": revoked})))
+    Ok(Reply::new(human, json!({"number": number, "revoked": serials})))
 }
 
-/// Runs one step of replacing a coordinator's key: pin the new key, switch to it, unpin the old
-/// one.
-fn new_key(place: &ClusterDir, args: &CertRotateArgs, step: NewKey) -> Result<Reply, Fail> {
-    let whom = named(place, &args.who)?;
-    if let Some(holder) = whom.holders.iter().find(|one| one.has_own_key) {
-        return Err(holders::keeps_own_key(&holder.name));
-    }
-    let ([(who, Role::Coordinator)], []) = (whom.folders.as_slice(), whom.holders.as_slice())
-    else {
-        return Err(Fail::new(
-            Exit::Usage,
-            "--new-key applies to exactly one coordinator; all other holders get a new key with every certificate",
-        )
-        .hint("omit --new-key, or name only one coordinator"));
-    };
-
-    let mut cluster: ClusterFile = place.cluster.clone();
-    let pins = cluster.coordinator.pins.clone();
-    let present = place.leaf(who, Role::Coordinator)?.ok_or_else(|| {
-        Fail::invalid(format_args!("no certificate of the {who} found here"))
-            .hint("run this on the machine with its directory, with --dir")
-    })?;
-    let mut new_pins = place.pins_of_others(who)?;
-    new_pins.push(*present.pin.as_bytes());
-
-    let dir = shell_word(place.layout().root());
-    let human = match step {
-        NewKey::Prepare => {
-            let authority = place.authority()?;
-            let names = [cluster.coordinator.server_name.as_str()];
-            let validity = Validity::days(now()?, u32::from(args.days));
-            let kept = device_key::certify(&authority, &names, validity, &place.next_key(who)?)?;
-            let fresh = || authority.issue(Role::Coordinator, &names, validity);
-            let issued: Issued = kept.map_or_else(fresh, Ok).map_err(Fail::failed)?;
-            new_pins.push(*issued.leaf.pin.as_bytes());
-            cluster.coordinator.pins = new_pins;
-            place.install_next(who, &issued)?;
-            place.write_cluster(&cluster)?;
-            format!(
-                "{} now pins the current and the next key of the {who}: copy it {EVERYWHERE}, restart or reconnect clients, then\n  \
-                 quorate cert rotate {who} --new-key activate --dir {dir}",
-                place.cluster_path().display()
-            )
-        }
-        NewKey::Activate => {
-            let next: Leaf = place.activate_next(who, &pins)?;
-            format!(
-                "the {who} presents its new key (certificate {}) on new connections; once everyone has reconnected, run\n  \
-                 quorate cert rotate {who} --new-key finish --dir {dir}",
-                next.serial
-            )
-        }
-        NewKey::Finish => {
-            if !pins.contains(present.pin.as_bytes()) {
-                return Err(Fail::invalid(format_args!(
-                    "the cluster file does not pin the key of the {who}"
-                ))
-                .hint("start again with --new-key prepare"));
-            }
-            cluster.coordinator.pins = new_pins;
-            place.write_cluster(&cluster)?;
-            place.remove_old_certificate(who)?;
-            format!(
-                "{} no longer pins the old key: copy it {EVERYWHERE}",
-                place.cluster_path().display()
-            )
-        }
-    };
-
-    let pins: Vec<String> = place.reread()?.coordinator.pins.iter().map(hex::encode).collect();
-    Ok(Reply::new(human, json!({"pins": pins})))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Row;
-
-    #[test]
-    fn the_states_keep_their_released_names() {
-        let state = |until, revoked| {
-            Row::new(String::new(), String::new(), until, revoked, (100, 10)).state.as_str()
-        };
-
-        assert_eq!(state(110, false), "good");
-        assert_eq!(state(109, false), "expires soon");
-        assert_eq!(state(100, false), "EXPIRED");
-        assert_eq!(state(110, true), "revoked");
-    }
+fn read_serial(text: &str) -> Result<Serial, Fail> {
+    Serial::from_bytes(&hex::decode(text).unwrap_or_default()).map_err(|_| {
+        Fail::invalid(format_args!("{text} is not a serial number"))
+            .hint("`quorate cert status` prints them")
+    })
 }

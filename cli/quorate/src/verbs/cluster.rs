@@ -1,5 +1,6 @@
 //! `quorate cluster`.
 
+mod bench;
 pub(crate) mod fitness;
 mod former_members;
 pub(crate) mod funding;
@@ -19,11 +20,8 @@ use serde_json::{Value, json};
 use super::{offline, trial, waiting::MAX_IN_STATUS};
 use crate::{
     args::ClusterCommand,
-    bench,
     context::Context,
-    drill,
     fail::Fail,
-    init,
     output::{Reply, printable},
 };
 
@@ -33,14 +31,16 @@ use crate::{
 /// The directory cannot be written, or the coordinator is unreachable.
 pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, Fail> {
     match command {
-        ClusterCommand::Init(args) => init::trial(&args, context.output),
+        ClusterCommand::Init(args) => trial::init::run(*args, context.output),
         ClusterCommand::Status { nagios: false } => Box::pin(status(context)).await,
         ClusterCommand::Status { nagios: true } => Ok(Box::pin(nagios::check(context)).await),
         ClusterCommand::Run(args) => Box::pin(trial::run(context.output, &args)).await,
         ClusterCommand::UpgradeCheck => Box::pin(upgrade::check(context)).await,
         ClusterCommand::SaveState(args) => Box::pin(offline::save_state(context, &args)).await,
         ClusterCommand::Bench(args) => Box::pin(bench::run(context, &args)).await,
-        ClusterCommand::Drill(command) => Box::pin(drill::run(&command, context.output)).await,
+        ClusterCommand::Drill(command) => {
+            Ok(Box::pin(quorate_demo::drill::run(&command, context.output)).await?)
+        }
     }
 }
 

@@ -19,7 +19,6 @@ use crate::{
         tree::{Command, CommandLine},
     },
     context::Context,
-    demo,
     fail::{Exit, Fail},
     offline::Source,
     output::{Output, Reply},
@@ -93,7 +92,9 @@ fn source_of(command: &Command) -> Source {
 fn dispatch(context: &Context, profile: Option<OsString>, command: Command) -> Running<'_> {
     let output = context.output;
     match command {
-        Command::Demo(it) => Box::pin(async move { demo::run(&it, output).await }),
+        Command::Demo(it) => {
+            Box::pin(async move { Ok(quorate_demo::demo::run(&it, output).await?) })
+        }
         Command::Setup(it) => Box::pin(async move { setup::run(output, &it).await }),
         Command::Cluster(it) => Box::pin(cluster::run(context, it)),
         Command::Status => {

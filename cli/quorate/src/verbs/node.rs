@@ -6,35 +6,25 @@ use quorate_client::{
     Client,
     ceremony::{self, Change},
 };
-use quorate_node_cli::{
-    clock::now_ms,
-    commands::{self, init::StoreKind},
-};
-use quorate_policy::{
-    cluster::{ClusterFile, MAX_NODES, is_majority},
-    governance::KeyOperation,
-};
+use quorate_node_cli::commands;
+use quorate_policy::governance::KeyOperation;
 use quorate_proto::{
     states::{KeyStatus, ShareState, Stateful as _},
     v1::{KeyHolder, KeyInfo, NodeInfo},
 };
-use quorate_tls::pki::{Authority, Validity};
 use serde_json::{Value, json};
 
 pub(super) use self::waits::Waits;
 use super::{
-    cert::files::ClusterDir,
     cluster::versions,
     order, pair,
     policy::change::node::{replace_quota_holder, retire},
 };
 use crate::{
-    args::{NodeCommand, NodeDrainArgs, NodeEnrollArgs, NodeReplaceArgs},
+    args::{NodeCommand, NodeDrainArgs, NodeReplaceArgs},
     committee::committee,
     context::Context,
-    enrollment::{HostRequests, Request},
     fail::{Exit, Fail},
-    init,
     output::Reply,
 };
 
@@ -77,7 +67,7 @@ pub(crate) async fn run(context: &Context, command: NodeCommand) -> Result<Reply
             let node = client.drain_node(args.index, false).await?;
             Ok(Reply::new(line(&node), object(&node)))
         }
-        NodeCommand::Enroll(args) => enroll(context, &args),
+        NodeCommand::Enroll(args) => super::setup::enroll::run(context, &args),
         NodeCommand::Replace(args) => replace(context, &args.args).await,
         NodeCommand::Retire(args) => Box::pin(retire(context, &args)).await,
         NodeCommand::Order { args, despite_suspension: false } => {
@@ -256,96 +246,6 @@ pub(crate) fn object(node: &NodeInfo) -> Value {
         "free_bytes": status.free_bytes, "policy_version": status.policy.as_ref().map(|policy| policy.version),
         "frozen": status.freeze.as_ref().map(|freeze| freeze.frozen), "keys": keys, "warnings": warnings(node),
     })
-}
-
-/// Returns the index of the next node, and allows a minority threshold if that node makes it one.
-pub(super) fn prepare_for_node(
-    cluster: &mut ClusterFile,
-    args: &NodeEnrollArgs,
-) -> Result<u16, Fail> {
-    let count = cluster.nodes.len().saturating_add(1);
-    // Take the index after the highest, so that a removed node's index is not reused.
-    let last = cluster.nodes.iter().map(|node| node.index).max();
-    let index = last.unwrap_or(0).saturating_add(1);
-    if usize::from(index) > MAX_NODES {
-        return Err(Fail::invalid(format_args!(
-            "node indexes end at {MAX_NODES}, and {} is in use",
-            last.unwrap_or(0)
-        ))
-        .hint("`quorate node replace` moves the shares of a lost node to another existing node"));
-    }
-
-    if !cluster.minority_threshold && !is_majority(cluster.threshold, count) {
-        if !args.minority_threshold {
-            return Err(Fail::new(
-                Exit::Usage,
-                format_args!(
-                    "{} of {count} nodes is not a majority; each key has its own committee and threshold, but the cluster's minimum threshold would allow minority keys",
-                    cluster.threshold
-                ),
-            )
-            .hint("pass --minority-threshold if this is intended"));
-        }
-        cluster.minority_threshold = true;
-    }
-    Ok(index)
-}
-
-/// Writes the directory of a new node and adds the node to the cluster file.
-fn enroll(context: &Context, args: &NodeEnrollArgs) -> Result<Reply, Fail> {
-    let place = ClusterDir::open(context, &args.place)?;
-    if let Some(path) = args.from.as_deref().filter(|path| HostRequests::is_at(path)) {
-        return super::setup::found::enroll(place, path, args);
-    }
-    if args.recovery_key.is_some() {
-        return Err(Fail::new(Exit::Usage, "--recovery-key needs a .requests file in --from")
-            .hint("nothing was signed; pass the file from `quorate setup host --join`"));
-    }
-    let mut cluster: ClusterFile = place.cluster.clone();
-    let index = prepare_for_node(&mut cluster, args)?;
-
-    let authority: Authority = place.authority()?;
-    let validity = Validity::days(now_ms()? / 1000, u32::from(args.days));
-    if let Some(path) = args.from.as_deref().filter(|path| Request::is_at(path)) {
-        return super::cert::sign::enroll(&place, (cluster, index), (path, args.code), validity);
-    }
-    if args.code.is_some() {
-        return Err(Fail::new(Exit::Usage, "--code needs a request file in --from")
-            .hint("nothing was signed; pass the file from `quorate setup node --join`"));
-    }
-
-    let layout = place.layout();
-    let known = args.from.as_deref().map(|path| init::host::read(path, &cluster, index));
-    let issuer = (&authority, validity);
-    let kind = StoreKind::Joining(args.policy);
-    let entry =
-        init::enroll(layout, &cluster.cluster_id, issuer, index, (known.transpose()?, kind))?;
-    let identity = hex::encode(entry.identity);
-    cluster.nodes.push(entry);
-    place.write_cluster(&cluster)?;
-
-    let then = if args.from.is_some() {
-        format!(
-            "Its identity must be the one that `node init` printed on its host: {identity}\n\
-         Then copy the files of the node's directory into the one that `node init` wrote, and run `quorate install` with that."
-        )
-    } else {
-        format!(
-            "Then move the node's directory to its host and run `quorate install` with it, or start\n  quorate node run --config {}{}",
-            layout.node_config(index).display(),
-            kind.advice()
-        )
-    };
-
-    let human = format!(
-        "wrote node {index} to {} and added it to {}\nCopy the cluster file into the service directory on every other host, and restart the coordinator and the nodes one at a time.\n{then}",
-        layout.node(index).display(),
-        place.cluster_path().display(),
-    );
-    Ok(Reply::new(
-        human,
-        json!({"index": index, "dir": layout.node(index), "cluster": place.cluster_path(), "identity": identity}),
-    ))
 }
 
 async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fail> {

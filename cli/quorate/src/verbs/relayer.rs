@@ -40,7 +40,7 @@ enum Service {
 /// `quorate relayer`.
 pub(super) async fn run(context: &Context, command: RelayerCommand) -> Result<Reply, Fail> {
     match command {
-        RelayerCommand::Init(args) => init::run(context, &args),
+        RelayerCommand::Init(args) => init::run(&args),
         RelayerCommand::Add(args) => policy::change::service::add(context, &args).await,
         RelayerCommand::Run(args) => serve(Service::Relayer, &args).await,
         RelayerCommand::Observe(args) => serve(Service::Observer, &args).await,
@@ -52,7 +52,7 @@ pub(super) async fn run(context: &Context, command: RelayerCommand) -> Result<Re
 /// `quorate watcher`.
 pub(super) async fn run_watcher(context: &Context, command: WatcherCommand) -> Result<Reply, Fail> {
     match command {
-        WatcherCommand::Init(args) => init::run(context, &args),
+        WatcherCommand::Init(args) => init::run(&args),
         WatcherCommand::Run(args) => serve(Service::Watcher, &args).await,
         WatcherCommand::Check { config } => check_any(context, &config).await,
     }

@@ -20,7 +20,10 @@ use quorate_policy::{
     chain::{Address, Chain},
     document::Document,
     intent::SignedIntent,
-    solana::OPEN,
+    solana::{
+        OPEN, Version,
+        build::{self, Instruction},
+    },
     statement::{Cancel, Statement},
     time::format_utc,
     wallet_selector::WalletSelector,
@@ -46,7 +49,6 @@ use crate::{
     payload::transfer_of,
     people::{self, Signing},
     recipient::read_recipient,
-    transactions::solana::{durable_transfer, transfer},
 };
 
 /// Runs the subcommand.
@@ -180,7 +182,9 @@ pub(super) async fn prepared(
             let blockhash = blockhash.transpose()?.unwrap_or(OPEN);
             let lamports = args.lamports().ok_or_else(|| missing("--lamports"))?;
             let to = solana_recipient(client, wallet, to, lamports).await?;
-            transfer(from, to, lamports, blockhash)?
+            let [from, to] = [from, to].map(Address::from_bytes);
+            build::transfer(from, to, lamports, blockhash, Version::Legacy)
+                .map_err(Fail::invalid)?
         }
         _ => return Err(missing("--tx, --message, or --to with --lamports,")),
     };
@@ -221,7 +225,10 @@ async fn built(client: &Client, wallet: &str, args: &SubmitArgs) -> Result<Vec<u
     let from = address_of(client, wallet).await?;
     let to = Address::from_bytes(solana_recipient(client, wallet, to, lamports).await?);
     let account = Address::from_bytes(address("--nonce-account", account)?);
-    durable_transfer((from, to), lamports, account, address("--nonce", value)?)
+    let instructions =
+        [Instruction::advance_nonce(account, from), Instruction::transfer(from, to, lamports)];
+    build::message(from, &instructions, address("--nonce", value)?, Version::Legacy)
+        .map_err(Fail::invalid)
 }
 
 async fn solana_recipient(

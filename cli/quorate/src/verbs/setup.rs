@@ -3,7 +3,8 @@
 
 mod accept;
 mod assemble;
-pub(super) mod found;
+pub(super) mod enroll;
+mod found;
 mod host;
 pub(super) mod keys;
 
@@ -32,9 +33,9 @@ pub(super) async fn run(output: Output, command: &SetupCommand) -> Result<Reply,
         SetupCommand::Operator(args) => keys::operator(args),
         SetupCommand::Found(args) => found::run(args),
         SetupCommand::Assemble(args) => assemble::run(args),
-        SetupCommand::Review { file, dir, allowed } => accept::review(file, dir, *allowed),
+        SetupCommand::Review { file, dir, allowed } => accept::review(file, dir, allowed.into()),
         SetupCommand::Accept { file, dir, answers, allowed } => {
-            accept::accept(output, file, dir, answers, *allowed).await
+            accept::accept(output, file, dir, answers, allowed.into()).await
         }
         SetupCommand::Completion(args) => Ok(help::completion(args.shell)),
         SetupCommand::Device(command) => device::run(command),

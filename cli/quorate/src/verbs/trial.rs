@@ -1,10 +1,13 @@
-//! `quorate cluster run`, which runs the services of a one-machine trial cluster.
+//! `quorate cluster run`, which runs the services of a trial cluster from [`init`].
 
 mod chain_services;
+pub(super) mod init;
 
 use std::{path::Path, time::Duration};
 
 use quorate_client::{Client, Options};
+use quorate_demo::local::Process;
+use quorate_founding::{layout::Layout, trial::TRIAL_NOTICE};
 use quorate_policy::cluster::ClusterFile;
 use serde_json::json;
 
@@ -14,8 +17,6 @@ use crate::{
     args::trial::ClusterRunArgs,
     bounded,
     fail::{Exit, Fail},
-    layout::Layout,
-    local::Process,
     output::{Output, Reply},
 };
 
@@ -46,16 +47,16 @@ async fn serve(output: Output, layout: &Layout, services: &mut Vec<Process>) -> 
         Ok(executable) => executable,
         Err(error) => return Fail::failed(format_args!("cannot locate this program: {error}")),
     };
-    if let Err(fail) = start(output, (layout, &executable), services).await {
+    if let Err(fail) = start(output, layout, &executable, services).await {
         return fail;
     }
     let mut chain_services = ChainServices::default();
     // The others keep running when one stops, so that a trial can show the loss of a node.
     while !services.is_empty() {
         tokio::time::sleep(POLL_INTERVAL).await;
-        services.extend(chain_services.start_new(output, (layout, &executable)).await);
+        services.extend(chain_services.start_new(output, layout, &executable).await);
         services.retain_mut(|service| {
-            service.check().inspect_err(|fail| output.must_see(&fail.message)).is_ok()
+            service.check().inspect_err(|fail| output.must_see(&fail.to_string())).is_ok()
         });
     }
     Fail::failed("all services have stopped").hint(log_hint(layout))
@@ -63,7 +64,8 @@ async fn serve(output: Output, layout: &Layout, services: &mut Vec<Process>) -> 
 
 async fn start(
     output: Output,
-    (layout, executable): (&Layout, &Path),
+    layout: &Layout,
+    executable: &Path,
     services: &mut Vec<Process>,
 ) -> Result<(), Fail> {
     let no_trial = "--dir takes a directory that `quorate cluster init` wrote";
@@ -95,7 +97,7 @@ async fn start(
         let message = format!("the nodes are not connected after {} s", START_TIMEOUT.as_secs());
         Fail::new(Exit::Unavailable, message).hint(log_hint(layout))
     })??;
-    output.say(crate::init::TRIAL_NOTICE);
+    output.say(TRIAL_NOTICE);
     output.say(&format!("ready: {} nodes are connected; Ctrl-C stops all services", nodes.len()));
     Ok(())
 }
@@ -111,8 +113,9 @@ async fn wait_for_nodes(
         let info = async { Client::connect(&options).await?.cluster_info().await }.await;
         services.iter_mut().try_for_each(Process::check)?;
         let listed = info.map(|info| info.nodes).unwrap_or_default();
-        let is_connected =
-            |index: &u16| listed.iter().any(|it| it.connected && it.index == u32::from(*index));
+        let is_connected = |index: &u16| {
+            listed.iter().any(|node| node.connected && node.index == u32::from(*index))
+        };
         if nodes.iter().all(is_connected) {
             return Ok(());
         }

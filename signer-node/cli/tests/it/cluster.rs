@@ -8,15 +8,12 @@ use std::{
     time::Duration,
 };
 
-use cli::{
-    local::LocalCluster,
-    people,
-    sample::{self, SampleWallet},
-    transactions::solana::transfer,
-};
+use cli::people;
 use ed25519_dalek::{Signature, VerifyingKey};
 use quorate_client::Order;
 use quorate_core::identity::ExchangeKey;
+use quorate_demo::{local::LocalCluster, transactions::solana::transfer};
+use quorate_founding::sample::{self, SampleWallet};
 use rand_core::UnwrapErr;
 
 use crate::support::{QUORATE_NODE, expect_exit, new_cluster};

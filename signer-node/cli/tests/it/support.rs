@@ -5,7 +5,7 @@ use std::{
     process::{Command, Output},
 };
 
-use cli::local::LocalCluster;
+use quorate_demo::local::LocalCluster;
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -7,11 +7,9 @@ use std::{
     process::Stdio,
 };
 
-use cli::{
-    local::anvil::{Anvil, find_anvil},
-    people,
-};
+use cli::people;
 use quorate_client::{Client, Options, books::RowKind};
+use quorate_demo::local::anvil::{Anvil, find_anvil};
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 

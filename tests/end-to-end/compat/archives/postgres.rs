@@ -5,7 +5,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use cli::local::anvil::find_anvil;
+use quorate_demo::local::anvil::find_anvil;
 use quorate_testkit::{edit::EditText as _, postgres, skip};
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use std::{
 
 use alloy_consensus::{Transaction, TxEip1559, TxLegacy, transaction::RlpEcdsaDecodableTx as _};
 use alloy_primitives::{B256, Bloom, keccak256};
-use cli::transactions::TRANSFER_GAS;
+use quorate_demo::transactions::TRANSFER_GAS;
 use serde_json::{Value, json};
 
 use super::{Profile, Proxy};

@@ -6,8 +6,9 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use cli::{local::LocalCluster, sample::GROUP};
 use quorate_audit::{AuditEntry, Kind, Log, LogKey, Options};
+use quorate_demo::local::LocalCluster;
+use quorate_founding::sample::GROUP;
 use serde_json::Value;
 
 use crate::{

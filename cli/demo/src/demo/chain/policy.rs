@@ -1,13 +1,10 @@
 //! The part of the demo's policy that concerns the local chain.
 
+use quorate_founding::sample::{GROUP, INITIATOR, Sample};
 use quorate_policy::{chain::Address, time::format_utc};
 
 use super::{CHAIN_ID, DEPOSITS, ETHEREUM, EXCHANGE, GAS_STATION, RELAYER, token};
-use crate::{
-    fail::Fail,
-    local::Key,
-    sample::{GROUP, INITIATOR, Sample},
-};
+use crate::{DemoError, Result, local::Key};
 
 const HOT_PATH: &str = "m/0/0";
 
@@ -17,9 +14,10 @@ pub(super) fn tables(
     sample: &Sample,
     key: &Key,
     (relayer_key, gas_key): &(String, String),
-) -> Result<String, Fail> {
-    let (chain, key_id) = (format!("ethereum:{CHAIN_ID}"), hex::encode(key.id));
-    let hot = key.public.child(&HOT_PATH.parse().map_err(Fail::failed)?)?.address(&chain)?;
+) -> Result<String> {
+    let chain = format!("ethereum:{CHAIN_ID}");
+    let key_id = hex::encode(key.id);
+    let hot = key.public.child(&HOT_PATH.parse().map_err(DemoError::failed)?)?.address(&chain)?;
     let usdc = format!("erc20:{}", token());
     let people = sample.people.iter().map(|person| person.id.as_str());
     let initiators: Vec<&str> = [INITIATOR].into_iter().chain(people).collect();
@@ -130,7 +128,8 @@ pub(super) fn customers(sample: &Sample, addresses: impl Iterator<Item = String>
 }
 
 fn entry(sample: &Sample, label: &str, to: &str) -> String {
-    let (added, token) = (format_utc(sample.not_before_ms), token());
+    let added = format_utc(sample.not_before_ms);
+    let token = token();
     format!(
         r#"
 [[address]]

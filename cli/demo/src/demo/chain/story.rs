@@ -1,5 +1,6 @@
 //! The steps of the chain demo. Each transfer pays a customer of its own, so that the balances on
 //! the chain show whether it was paid exactly once.
+#![expect(clippy::arithmetic_side_effects, reason = "it adds up the demo's own 210 payments")]
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
@@ -8,13 +9,15 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::{ChainCluster, ETHEREUM, HOT_TOKENS, TOKEN_UNIT};
-use crate::{demo::report::Report, fail::Fail};
+use crate::{DemoError, Result, demo::report::Report};
 
 const WITHDRAWALS: u8 = 200;
-/// The withdrawal that needs approvals, and its amount in USDC.
-const WAITING: (u8, u64) = (100, 25_000);
-/// The withdrawal that goes to an address that is not on the allow-list, and that customer.
-const DENIED: (u8, u8) = (150, 255);
+/// The withdrawal that needs approvals.
+const WAITING: u8 = 100;
+const WAITING_USDC: u64 = 25_000;
+/// The withdrawal that goes to an address that is not on the allow-list.
+const DENIED: u8 = 150;
+const UNLISTED_CUSTOMER: u8 = 255;
 /// The base fee during the spike, in wei: 40 gwei.
 const SPIKE: u64 = 40_000_000_000;
 
@@ -25,7 +28,7 @@ struct Story<'a> {
     transfers: BTreeMap<u8, (RequestId, u64)>,
 }
 
-pub(super) async fn run(chain: &mut ChainCluster, report: &mut Report) -> Result<(), Fail> {
+pub(super) async fn run(chain: &mut ChainCluster, report: &mut Report) -> Result<()> {
     report.wallet(&chain.client.wallet(ETHEREUM).await?);
     let mut story = Story { chain, report, transfers: BTreeMap::new() };
     story.withdrawals().await?;
@@ -41,18 +44,18 @@ fn is_mined(status: &TransferStatus) -> bool {
 
 impl Story<'_> {
     /// Submits these withdrawals concurrently.
-    async fn send(&mut self, numbers: Range<u8>) -> Result<(), Fail> {
+    async fn send(&mut self, numbers: Range<u8>) -> Result<()> {
         let key = Arc::new(self.chain.initiator.clone());
         let mut calls = JoinSet::new();
         for number in numbers {
-            let usdc =
-                if number == WAITING.0 { WAITING.1 } else { u64::from(number).saturating_add(1) };
-            let customer = if number == DENIED.0 { DENIED.1 } else { number };
+            let usdc = if number == WAITING { WAITING_USDC } else { u64::from(number) + 1 };
+            let customer = if number == DENIED { UNLISTED_CUSTOMER } else { number };
             let name = format!("withdrawal-{number}");
             let transfer = ChainCluster::withdrawal(&format!("{usdc} USDC"), customer, &name);
-            let (client, key) = (self.chain.client.clone(), Arc::clone(&key));
+            let client = self.chain.client.clone();
+            let key = Arc::clone(&key);
             calls.spawn(async move {
-                client.send_transfer(&transfer, &*key).await.map(|it| (customer, (it.id, usdc)))
+                client.send_transfer(&transfer, &*key).await.map(|sent| (customer, (sent.id, usdc)))
             });
         }
         for sent in calls.join_all().await {
@@ -61,20 +64,20 @@ impl Story<'_> {
         Ok(())
     }
 
-    fn id(&self, customer: u8) -> Result<RequestId, Fail> {
+    fn id(&self, customer: u8) -> Result<RequestId> {
         let found = self.transfers.get(&customer).map(|(id, _)| *id);
-        found.ok_or_else(|| Fail::failed(format_args!("customer {customer} has no transfer")))
+        found.ok_or_else(|| DemoError::failed(format_args!("customer {customer} has no transfer")))
     }
 
-    async fn wait_for(&self, customer: u8, state: TransferState) -> Result<TransferStatus, Fail> {
+    async fn wait_for(&self, customer: u8, state: TransferState) -> Result<TransferStatus> {
         self.chain.wait_for(self.id(customer)?, state).await
     }
 
-    async fn withdrawals(&mut self) -> Result<(), Fail> {
+    async fn withdrawals(&mut self) -> Result<()> {
         self.report
             .heading("200 withdrawals of USDC at once; one needs approvals and one is denied");
         self.send(0..WITHDRAWALS).await?;
-        for number in (0..WITHDRAWALS).filter(|it| ![WAITING.0, DENIED.0].contains(it)) {
+        for number in (0..WITHDRAWALS).filter(|number| ![WAITING, DENIED].contains(number)) {
             self.chain.wait_until(self.id(number)?, is_mined).await?;
         }
 
@@ -85,13 +88,13 @@ impl Story<'_> {
         for (name, customer, state, summary) in [
             (
                 "withdrawal-denied",
-                DENIED.1,
+                UNLISTED_CUSTOMER,
                 TransferState::Void,
                 "one to an unlisted address is denied",
             ),
             (
                 "withdrawal-waiting",
-                WAITING.0,
+                WAITING,
                 TransferState::Waiting,
                 "one of 25,000 USDC waits for approvals",
             ),
@@ -103,9 +106,9 @@ impl Story<'_> {
         }
 
         for person in ["alice", "bob"] {
-            self.chain.approve(self.id(WAITING.0)?, person).await?;
+            self.chain.approve(self.id(WAITING)?, person).await?;
         }
-        let hash = self.wait_for(WAITING.0, TransferState::Final).await?.transaction_hash;
+        let hash = self.wait_for(WAITING, TransferState::Final).await?.transaction_hash;
         self.report.check(
             "withdrawal-approved",
             true,
@@ -116,20 +119,20 @@ impl Story<'_> {
     }
 
     /// Returns the number of the hot wallet's transactions on the chain.
-    async fn mined(&self) -> Result<usize, Fail> {
+    async fn mined(&self) -> Result<usize> {
         let hot = self.chain.client.wallet(ETHEREUM).await?.address;
         let count = self.chain.anvil.number("eth_getTransactionCount", json!([hot, "latest"]));
         Ok(count.await?.saturating_to())
     }
 
     /// Stops mining, and submits a withdrawal that then waits in the mempool.
-    async fn send_unmined(&mut self, number: u8) -> Result<TransferStatus, Fail> {
+    async fn send_unmined(&mut self, number: u8) -> Result<TransferStatus> {
         self.chain.anvil.set_mining(false).await?;
-        self.send(number..number.saturating_add(1)).await?;
+        self.send(number..number + 1).await?;
         self.wait_for(number, TransferState::Sent).await
     }
 
-    async fn fee_spike(&mut self) -> Result<(), Fail> {
+    async fn fee_spike(&mut self) -> Result<()> {
         const CUSTOMER: u8 = WITHDRAWALS;
         self.report
             .heading("The base fee jumps to 40 gwei while a withdrawal waits in the mempool");
@@ -147,7 +150,7 @@ impl Story<'_> {
         Ok(())
     }
 
-    async fn reorg(&mut self) -> Result<(), Fail> {
+    async fn reorg(&mut self) -> Result<()> {
         const CUSTOMER: u8 = WITHDRAWALS + 1;
         self.report.heading("A reorg removes the block that holds a withdrawal");
         self.send_unmined(CUSTOMER).await?;
@@ -164,7 +167,7 @@ impl Story<'_> {
         Ok(())
     }
 
-    async fn killed_relayer(&mut self) -> Result<(), Fail> {
+    async fn killed_relayer(&mut self) -> Result<()> {
         const CUSTOMERS: Range<u8> = WITHDRAWALS + 2..super::CUSTOMERS;
         self.report.heading("The relayer is killed with SIGKILL in the middle of 8 withdrawals");
         self.chain.anvil.set_mining(false).await?;
@@ -185,20 +188,25 @@ impl Story<'_> {
         Ok(())
     }
 
-    async fn balances(&mut self) -> Result<(), Fail> {
+    async fn balances(&mut self) -> Result<()> {
         self.report.heading("Comparing the chain with the transfers");
-        let (anvil, token) = (&self.chain.anvil, &self.chain.token);
-        let (mut wrong, mut paid, mut total) = (0_usize, 0_usize, 0_u64);
+        let ChainCluster { anvil, token, .. } = &*self.chain;
+        let mut wrong = 0;
+        let mut paid = 0;
+        let mut total = 0;
         for (customer, (id, usdc)) in &self.transfers {
             let mut expected = 0;
-            if *customer != DENIED.1 {
+            if *customer != UNLISTED_CUSTOMER {
                 self.chain.wait_for(*id, TransferState::Final).await?;
-                (expected, paid) = (usdc.saturating_mul(TOKEN_UNIT), paid.saturating_add(1));
+                expected = usdc * TOKEN_UNIT;
+                paid += 1;
             }
-            total = total.saturating_add(expected);
-            let balance = anvil.tokens(token, &ChainCluster::customer(*customer)).await?;
-            wrong = wrong.saturating_add((balance != expected).into());
+            total += expected;
+            if anvil.tokens(token, &ChainCluster::customer(*customer)).await? != expected {
+                wrong += 1;
+            }
         }
+
         let hot = self.chain.client.wallet(ETHEREUM).await?.address;
         let spent = HOT_TOKENS.saturating_sub(anvil.tokens(token, &hot).await?);
         let mined = self.mined().await?;

@@ -1,8 +1,12 @@
 //! A simulated console user. Holds a passkey in memory and makes the same calls as a browser.
 
 use http_body_util::BodyExt as _;
-use hyper::{Method, Request, StatusCode, client::conn::http1, header};
-use hyper_util::rt::TokioIo;
+use hyper::{Method, Request, StatusCode, header};
+use hyper_util::{
+    client::legacy::{Client, connect::HttpConnector},
+    rt::TokioExecutor,
+};
+use quorate_node_cli::seed::generate_key;
 use quorate_policy::{
     passkey::{Passkey, SoftwareAuthenticator},
     statement::{NamedUnfreeze, PolicyConsent, Statement, signed_hash},
@@ -10,14 +14,14 @@ use quorate_policy::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
-use tokio::net::TcpStream;
 
-use crate::{demo::WebListener, fail::Fail, local::LocalCluster, people, sample};
+use crate::{DemoError, Result, demo::WebListener, local::LocalCluster};
 
 pub(super) struct SimulatedApprover {
     pub(super) name: &'static str,
     device: SoftwareAuthenticator,
     web: WebListener,
+    http: Client<HttpConnector, String>,
     /// Empty until signed in.
     cookie: String,
     csrf_token: String,
@@ -32,22 +36,26 @@ struct Quorum {
     signed: Vec<String>,
 }
 
-fn text(answer: &Value, name: &str) -> Result<String, Fail> {
+fn text(answer: &Value, name: &str) -> Result<String> {
     let text = answer.get(name).and_then(Value::as_str).map(str::to_owned);
-    text.ok_or_else(|| Fail::failed(format_args!("the console's response has no field {name}")))
+    text.ok_or_else(|| {
+        DemoError::failed(format_args!("the console's response has no field {name}"))
+    })
 }
 
 impl SimulatedApprover {
-    pub(super) fn new(name: &'static str, web: &WebListener) -> Result<Self, Fail> {
+    pub(super) fn new(name: &'static str, web: &WebListener) -> Result<Self> {
         let device = SoftwareAuthenticator::new(
-            people::generate_key()?.as_bytes(),
+            generate_key()?.as_bytes(),
             WebListener::HOST,
             &web.origin(),
         );
         Ok(Self {
             name,
-            device: device.map_err(Fail::failed)?,
+            device: device.map_err(DemoError::failed)?,
             web: *web,
+            // No pool: the coordinator may close an idle connection just as it is reused.
+            http: Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build_http(),
             cookie: String::new(),
             csrf_token: String::new(),
         })
@@ -58,20 +66,21 @@ impl SimulatedApprover {
     }
 
     /// Returns an invitation link with which `person` can register a passkey.
-    pub(super) async fn invite(&mut self, person: &str) -> Result<String, Fail> {
+    pub(super) async fn invite(&mut self, person: &str) -> Result<String> {
         self.sign_in().await?;
         text(&self.call("invitations", Some(json!({"person": person}))).await?, "link")
     }
 
     /// Signs, without review, every new passkey and everything that someone else has signed.
     /// Returns a description of each.
-    pub(super) async fn second(&mut self, cluster: &LocalCluster) -> Result<Vec<String>, Fail> {
+    pub(super) async fn co_sign(&mut self, cluster: &LocalCluster) -> Result<Vec<String>> {
         self.sign_in().await?;
         let open: Option<Vec<Quorum>> =
-            serde_json::from_value(self.call("quorums.json", None).await?).map_err(Fail::failed)?;
-        let mut deeds = Vec::new();
+            serde_json::from_value(self.call("quorums.json", None).await?)
+                .map_err(DemoError::failed)?;
+        let mut signed = Vec::new();
         for quorum in open.into_iter().flatten() {
-            deeds.push(match &quorum.invitee {
+            signed.push(match &quorum.invitee {
                 Some(person) => format!("the policy with {person}'s new passkey"),
                 None if quorum.signed.is_empty() => continue,
                 None if quorum.action == "lift" => "the unfreeze".to_owned(),
@@ -79,17 +88,17 @@ impl SimulatedApprover {
             });
             self.sign_with_key(cluster, &quorum).await?;
         }
-        Ok(deeds)
+        Ok(signed)
     }
 
     /// Signs as the CLI does, because passkeys alone complete no change that allows more.
-    async fn sign_with_key(&mut self, cluster: &LocalCluster, quorum: &Quorum) -> Result<(), Fail> {
+    async fn sign_with_key(&mut self, cluster: &LocalCluster, quorum: &Quorum) -> Result<()> {
         let text = self.statement(&quorum.action, &quorum.subject).await?;
-        let common = people::common(cluster.id(), self.name, sample::CREDENTIAL)?;
-        let statement = match Statement::parse(text.as_bytes()).map_err(Fail::failed)? {
+        let common = cluster.header(self.name)?;
+        let statement = match Statement::parse(text.as_bytes()).map_err(DemoError::failed)? {
             Statement::Policy(consent) => Statement::Policy(PolicyConsent { common, ..consent }),
             Statement::Lift(lift) => Statement::Lift(NamedUnfreeze { common, ..lift }),
-            _ => return Err(Fail::failed("the console asked for an unexpected statement")),
+            _ => return Err(DemoError::failed("the console asked for an unexpected statement")),
         };
 
         let signed = cluster.sign(self.name, &statement)?;
@@ -98,19 +107,19 @@ impl SimulatedApprover {
     }
 
     /// Returns the text that the console asks this user to sign.
-    async fn statement(&mut self, action: &str, subject: &str) -> Result<String, Fail> {
+    async fn statement(&mut self, action: &str, subject: &str) -> Result<String> {
         self.sign_in().await?;
         let request = json!({"action": action, "subject": subject});
         text(&self.call("statements", Some(request)).await?, "text")
     }
 
-    pub(super) async fn sign(&mut self, action: &str, subject: &str) -> Result<(), Fail> {
+    pub(super) async fn sign(&mut self, action: &str, subject: &str) -> Result<()> {
         let text = self.statement(action, subject).await?;
         let answer = self.answer(&signed_hash(text.as_bytes()))?;
         self.call("signatures", Some(json!({"text": text, "answer": answer}))).await.map(drop)
     }
 
-    async fn sign_in(&mut self) -> Result<(), Fail> {
+    async fn sign_in(&mut self) -> Result<()> {
         if self.cookie.is_empty() {
             let ticket = text(&self.call("challenges", Some(json!({}))).await?, "ticket")?;
             let answer = self
@@ -123,8 +132,8 @@ impl SimulatedApprover {
     }
 
     /// Answers a WebAuthn challenge as an authenticator without a signature counter.
-    fn answer(&self, challenge: &[u8; 32]) -> Result<Value, Fail> {
-        let assertion = self.device.assert(challenge, 0).map_err(Fail::failed)?;
+    fn answer(&self, challenge: &[u8; 32]) -> Result<Value> {
+        let assertion = self.device.assert(challenge, 0).map_err(DemoError::failed)?;
         Ok(json!({
             "credential_id": "",
             "authenticator_data": hex::encode(assertion.authenticator_data()),
@@ -134,11 +143,11 @@ impl SimulatedApprover {
     }
 
     /// Calls the console. Returns null if it redirects to the sign-in page.
-    async fn call(&mut self, path: &str, body: Option<Value>) -> Result<Value, Fail> {
+    async fn call(&mut self, path: &str, body: Option<Value>) -> Result<Value> {
         let exchange = async {
             let request = Request::builder()
                 .method(if body.is_some() { Method::POST } else { Method::GET })
-                .uri(format!("/console/{path}"))
+                .uri(format!("http://{}/console/{path}", self.web.0))
                 .header(header::HOST, WebListener::HOST)
                 .header(header::ORIGIN, self.web.origin())
                 .header(header::CONTENT_TYPE, "application/json")
@@ -146,10 +155,7 @@ impl SimulatedApprover {
                 .header("x-csrf-token", &self.csrf_token)
                 .body(body.map(|body| body.to_string()).unwrap_or_default())?;
 
-            let (mut sender, connection) =
-                http1::handshake(TokioIo::new(TcpStream::connect(self.web.0).await?)).await?;
-            tokio::spawn(connection);
-            let (head, body) = sender.send_request(request).await?.into_parts();
+            let (head, body) = self.http.request(request).await?.into_parts();
 
             if head.status == StatusCode::SEE_OTHER {
                 self.cookie.clear();
@@ -168,8 +174,12 @@ impl SimulatedApprover {
             Ok(answer)
         };
 
-        exchange.await.map_err(|error| {
-            Fail::failed(format_args!("console call as {} failed: {error}", self.name))
+        exchange.await.map_err(|error: anyhow::Error| {
+            DemoError::failed(format_args!(
+                "console call as {} failed: {}",
+                self.name,
+                error.root_cause()
+            ))
         })
     }
 }

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use quorate_client::{Client, Order, RequestId, State};
+use quorate_founding::sample;
 
 use crate::{
+    Result,
     demo::{
         report::denial,
         story::{
@@ -12,9 +14,7 @@ use crate::{
             chains::{self, BITCOIN, CHAIN_ID, ETHEREUM, TOKEN, TOKEN_UNIT},
         },
     },
-    fail::Fail,
     local::{Key, LocalCluster},
-    people, sample,
     transactions::{TOKEN_GAS, erc20_transfer, ethereum, solana::transfer},
 };
 
@@ -23,7 +23,7 @@ use crate::{
 pub(super) async fn make(
     cluster: &LocalCluster,
     [hot, _, taproot]: &[Key; 3],
-) -> Result<Vec<RequestId>, Fail> {
+) -> Result<Vec<RequestId>> {
     let sol = |to, lamports| transfer(hot.solana()?, to, lamports, [0xc0; 32]);
     let usdc = |nonce, units| {
         ethereum(CHAIN_ID, nonce, TOKEN_GAS, TOKEN, 0, erc20_transfer(chains::EXCHANGE, units))
@@ -39,7 +39,7 @@ pub(super) async fn make(
     ];
 
     let client = cluster.client("client").await?;
-    let initiator = people::read_key(&cluster.layout().initiator_key())?;
+    let initiator = cluster.initiator()?;
     let mut waiting = Vec::new();
     for (number, (wallet, raw, note)) in (1041_u32..).zip(payments) {
         let mut order = Order::new(wallet, raw, format!("treasury-{number}"), sample::INITIATOR);
@@ -56,7 +56,7 @@ pub(super) async fn make(
 }
 
 /// Returns whether the request is waiting for an approval that `person` can give.
-pub(super) async fn lacks(client: &Client, id: RequestId, person: &str) -> Result<bool, Fail> {
+pub(super) async fn lacks(client: &Client, id: RequestId, person: &str) -> Result<bool> {
     let status = client.status(id).await?;
     let mut candidates =
         status.needs.iter().flat_map(|needs| &needs.groups).flat_map(|group| &group.candidates);

@@ -4,7 +4,7 @@
 use quorate_clock::ahead;
 
 use super::Report;
-use crate::{fail::Fail, local::LocalCluster};
+use crate::{Result, local::LocalCluster};
 
 /// Keeps all services on the real clock until [`pass`] is called.
 pub(super) fn wait() {
@@ -16,7 +16,7 @@ pub(super) async fn pass(
     cluster: &mut LocalCluster,
     nodes: &[u16],
     report: &mut Report,
-) -> Result<(), Fail> {
+) -> Result<()> {
     if !ahead::is_asked_for() {
         return Ok(());
     }

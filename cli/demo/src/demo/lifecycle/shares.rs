@@ -9,7 +9,7 @@ use quorate_core::{
 use quorate_signer_node::backup::{Held, export};
 
 use crate::{
-    fail::Fail,
+    DemoError, Result,
     local::{Key, LocalCluster},
 };
 
@@ -18,8 +18,8 @@ pub(super) struct ShareCopy(Vec<Held>);
 
 impl ShareCopy {
     /// Copies the shares from the node's sealed store.
-    pub(super) fn of(cluster: &LocalCluster, node: u16) -> Result<Self, Fail> {
-        let secrets = export(&cluster.config(node)?).map_err(Fail::failed)?;
+    pub(super) fn of(cluster: &LocalCluster, node: u16) -> Result<Self> {
+        let secrets = export(&cluster.config(node)?).map_err(DemoError::failed)?;
         Ok(Self(secrets.keys))
     }
 
@@ -34,15 +34,16 @@ impl ShareCopy {
     }
 
     /// Counts the keys that can be recovered from these shares combined with `others`.
-    pub(super) fn with(&self, others: &[&Self], keys: &[Key]) -> Result<usize, Fail> {
+    pub(super) fn count_recoverable(&self, others: &[&Self], keys: &[Key]) -> Result<usize> {
         let mut count = 0_usize;
         for key in keys {
             let shares: Option<Vec<&KeyShare>> = std::iter::once(self)
                 .chain(others.iter().copied())
-                .map(|sight| sight.share(key))
+                .map(|copy| copy.share(key))
                 .collect();
-            let shares = shares
-                .ok_or_else(|| Fail::failed(format_args!("a share of {} is missing", key.name)))?;
+            let shares = shares.ok_or_else(|| {
+                DemoError::failed(format_args!("a share of {} is missing", key.name))
+            })?;
             if key_of(&shares)? == key.public.bytes() {
                 count = count.saturating_add(1);
             }
@@ -52,8 +53,8 @@ impl ShareCopy {
 }
 
 /// Returns the public key of the secret that these shares interpolate to.
-fn key_of(shares: &[&KeyShare]) -> Result<Vec<u8>, Fail> {
-    let first = shares.first().ok_or_else(|| Fail::failed("no share was given"))?;
+fn key_of(shares: &[&KeyShare]) -> Result<Vec<u8>> {
+    let first = shares.first().ok_or_else(|| DemoError::failed("no share was given"))?;
     match first.public().purpose().suite() {
         Suite::Ed25519 => key_on::<Ed25519>(shares),
         Suite::Secp256k1 => key_on::<Secp256k1>(shares),
@@ -61,16 +62,16 @@ fn key_of(shares: &[&KeyShare]) -> Result<Vec<u8>, Fail> {
 }
 
 #[expect(clippy::arithmetic_side_effects, reason = "field and group operations wrap by definition")]
-fn key_on<G: KeyGroup + Group>(shares: &[&KeyShare]) -> Result<Vec<u8>, Fail> {
+fn key_on<G: KeyGroup + Group>(shares: &[&KeyShare]) -> Result<Vec<u8>> {
     let indices = shares.iter().map(|share| share.index()).collect();
-    let weights = lagrange_at_zero::<G>(&indices).map_err(Fail::failed)?;
+    let weights = lagrange_at_zero::<G>(&indices).map_err(DemoError::failed)?;
     let term = |share: &&KeyShare| -> Option<Scalar<G>> {
         let index: PartyIndex = share.index();
         let (_, secret) = share.view::<G>()?;
         Some(*weights.get(&index)? * *secret.expose_secret())
     };
     let terms: Option<Vec<Scalar<G>>> = shares.iter().map(term).collect();
-    let terms = terms.ok_or_else(|| Fail::failed("the shares are on different curves"))?;
+    let terms = terms.ok_or_else(|| DemoError::failed("the shares are on different curves"))?;
     let sum: Scalar<G> = terms.into_iter().sum();
     let point = quorate_core::secret::SecretScalar::<G>::new(sum).mul_base();
     Ok(point.encode().as_slice().to_vec())

@@ -3,15 +3,14 @@
 use std::time::Instant;
 
 use quorate_client::{Order, Prepared, State};
+use quorate_founding::{people, sample::CREDENTIAL};
 use quorate_policy::credential::CredentialKey;
 
 use super::{EXCHANGE, SOL, Story, TIMEOUT};
 use crate::{
+    DemoError, Result,
     demo::report::CHAIN,
-    fail::Fail,
     local::{Key, LocalCluster},
-    people,
-    sample::CREDENTIAL,
     transactions::solana::transfer,
 };
 
@@ -21,12 +20,10 @@ const TRADER: &str = "tara";
 const CFO: &str = "fiona";
 
 /// Creates the keys of the trader and the CFO, and returns the scene's part of the policy.
-pub(super) fn tables(cluster: &LocalCluster, key: &Key) -> Result<String, Fail> {
+pub(super) fn tables(cluster: &LocalCluster, key: &Key) -> Result<String> {
     let mut text = String::new();
     for (person, group) in [(TRADER, "traders"), (CFO, "cfo")] {
-        let secret = people::generate_key()?;
-        people::write_key(&cluster.layout().person_key(person), &secret)?;
-        let public = CredentialKey::Ed25519(secret.verifying_key().to_bytes());
+        let public = CredentialKey::Ed25519(people::new_key(&cluster.layout().person_key(person))?);
         text.push_str(&format!(
             "\n[[person]]\nid = \"{person}\"\ngroups = [\"{group}\"]\n\
              [[person.credential]]\nid = \"{CREDENTIAL}\"\n{}\n",
@@ -64,12 +61,13 @@ above = {{ require = [{{ group = "cfo", min = 1 }}] }}
 }
 
 impl Story<'_> {
-    pub(super) async fn budget(&mut self) -> Result<(), Fail> {
+    pub(super) async fn budget(&mut self) -> Result<()> {
         self.report.heading("Each trader may pay 3 SOL in 24 hours; beyond that, the CFO approves");
         let wallet = self.client.wallet(WALLET).await?;
         self.report.wallet(&wallet);
         let from = wallet.ed25519();
-        let from = from.ok_or_else(|| Fail::failed("the trading wallet has no ed25519 key"))?;
+        let from =
+            from.ok_or_else(|| DemoError::failed("the trading wallet has no ed25519 key"))?;
 
         // The backend's certificate does not receive the signatures of the trader's payments.
         let operator = self.cluster.client("operator").await?;
@@ -89,7 +87,8 @@ impl Story<'_> {
         let (raw, prepared) = self.trade("over-budget", from).await?;
         let status = self.client.submit(&prepared).await?;
         let budgets = self.client.request_budgets(prepared.id()).await?.budgets;
-        let is_short = budgets.iter().any(|it| it.is_exceeded && it.left.as_deref() == Some("1"));
+        let is_short =
+            budgets.iter().any(|budget| budget.is_exceeded && budget.left.as_deref() == Some("1"));
         let waits = status.state == State::Announced && is_short;
         self.report.check("over-budget", waits, format!("{}: {}", status.state, status.why()));
         self.report.summary("another 2 SOL exceeds the 1 SOL left of her budget: waiting");
@@ -101,7 +100,7 @@ impl Story<'_> {
         self.report.released("over-budget", CHAIN, &raw, &end, started);
 
         let budgets = self.client.budgets().await?.budgets;
-        let left = budgets.first().and_then(|it| it.left.as_deref()).unwrap_or("no");
+        let left = budgets.first().and_then(|budget| budget.left.as_deref()).unwrap_or("no");
         self.report.check_and_show(
             "over-budget-approved",
             left == "1",
@@ -111,7 +110,7 @@ impl Story<'_> {
     }
 
     /// Builds the trader's next payment of 2 SOL, and its signed intent.
-    async fn trade(&mut self, name: &str, from: [u8; 32]) -> Result<(Vec<u8>, Prepared), Fail> {
+    async fn trade(&mut self, name: &str, from: [u8; 32]) -> Result<(Vec<u8>, Prepared)> {
         self.payments = self.payments.saturating_add(1);
         let raw = transfer(from, EXCHANGE, 2 * SOL, [self.payments; 32])?;
         let key = people::read_key(&self.cluster.layout().person_key(TRADER))?;

@@ -6,7 +6,7 @@ use super::{
     chains::{BITCOIN, CHAIN_ID, ETHER, ETHEREUM, EXCHANGE, small_withdrawal},
 };
 use crate::{
-    fail::Fail,
+    Result,
     transactions::{TRANSFER_GAS, ethereum_at},
 };
 
@@ -16,11 +16,10 @@ const FEES: [u64; 2] = [2_000, 4_000];
 const COINS: u8 = 3;
 
 impl Story<'_> {
-    pub(super) async fn raise_fees(&mut self) -> Result<(), Fail> {
+    pub(super) async fn raise_fees(&mut self) -> Result<()> {
         self.report
             .title("Fee bump for a stuck ETH transfer: same nonce, twice the fee, signed while the original is pending");
-        let (gas, value) = (TRANSFER_GAS, ETHER / 5);
-        let raw = ethereum_at(40, CHAIN_ID, 0, gas, EXCHANGE, value, Vec::new());
+        let raw = ethereum_at(40, CHAIN_ID, 0, TRANSFER_GAS, EXCHANGE, ETHER / 5, Vec::new());
         self.pay("ethereum-fee-bump", ETHEREUM, raw).await?;
         self.report.replaces("ethereum-transfer");
         self.report.summary("0.2 ETH, then a fee bump with the same nonce: both signed");

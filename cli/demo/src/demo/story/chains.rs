@@ -4,6 +4,7 @@
 use std::time::Instant;
 
 use quorate_client::{Order, Prepared, State};
+use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_policy::{
     chain::{Address, BitcoinAddress, BitcoinScript, Network},
     statement::SignedStatement,
@@ -11,9 +12,8 @@ use quorate_policy::{
 
 use super::{APPROVAL_DELAY, Story, TIMEOUT};
 use crate::{
-    fail::Fail,
+    Result,
     local::Key,
-    sample::{self, SampleAsset, SampleWallet},
     transactions::{
         TOKEN_GAS, TRANSFER_GAS, Withdrawal, erc20_approve_all, erc20_transfer, ethereum,
     },
@@ -89,7 +89,7 @@ pub(in crate::demo) fn small_ether(nonce: u64) -> Vec<u8> {
 
 /// Builds a two-input withdrawal that needs no approval. The fee is in satoshi and is taken from
 /// the change.
-pub(in crate::demo) fn small_withdrawal(key: &Key, number: u8, fee: u64) -> Result<Vec<u8>, Fail> {
+pub(in crate::demo) fn small_withdrawal(key: &Key, number: u8, fee: u64) -> Result<Vec<u8>> {
     Withdrawal {
         key: &key.public,
         path: PATH.to_owned(),
@@ -121,7 +121,7 @@ pub(super) struct Waiting {
 }
 
 impl Story<'_> {
-    pub(super) async fn other_chains(&mut self) -> Result<(), Fail> {
+    pub(super) async fn other_chains(&mut self) -> Result<()> {
         self.report.title("0.2 ETH to the exchange needs no approval (EIP-1559 transfer)");
         let raw = ethereum(CHAIN_ID, 0, TRANSFER_GAS, EXCHANGE, ETHER / 5, Vec::new());
         self.pay("ethereum-transfer", ETHEREUM, raw).await?;
@@ -159,7 +159,7 @@ impl Story<'_> {
 
     /// Builds a two-input withdrawal. One input belongs to a child key of the wallet, and the
     /// change goes to another child.
-    fn withdrawal(&self, number: u8, amount: u64) -> Result<Vec<u8>, Fail> {
+    fn withdrawal(&self, number: u8, amount: u64) -> Result<Vec<u8>> {
         Withdrawal {
             key: &self.taproot.public,
             path: PATH.to_owned(),
@@ -172,12 +172,7 @@ impl Story<'_> {
         .psbt()
     }
 
-    pub(super) async fn prepared(
-        &self,
-        name: &str,
-        wallet: &str,
-        raw: &[u8],
-    ) -> Result<Prepared, Fail> {
+    pub(super) async fn prepared(&self, name: &str, wallet: &str, raw: &[u8]) -> Result<Prepared> {
         let order = Order::new(wallet, raw.to_vec(), name, sample::INITIATOR);
         Ok(self.client.prepare(&order, &self.initiator).await?)
     }
@@ -188,7 +183,7 @@ impl Story<'_> {
         name: &'static str,
         wallet: &str,
         raw: Vec<u8>,
-    ) -> Result<(), Fail> {
+    ) -> Result<()> {
         let started = Instant::now();
         let prepared = self.prepared(name, wallet, &raw).await?;
         self.client.submit(&prepared).await?;
@@ -213,7 +208,7 @@ impl Story<'_> {
         name: &'static str,
         wallet: &str,
         raw: Vec<u8>,
-    ) -> Result<Waiting, Fail> {
+    ) -> Result<Waiting> {
         let prepared = self.prepared(name, wallet, &raw).await?;
         self.submit_and_approve_prepared(name, raw, prepared).await
     }
@@ -224,7 +219,7 @@ impl Story<'_> {
         name: &'static str,
         raw: Vec<u8>,
         prepared: Prepared,
-    ) -> Result<Waiting, Fail> {
+    ) -> Result<Waiting> {
         let started = Instant::now();
         let status = self.client.submit(&prepared).await?;
         let waits = status.state == State::Announced;
@@ -239,7 +234,7 @@ impl Story<'_> {
         Ok(Waiting { name, raw, prepared, started })
     }
 
-    async fn check_released_after_delay(&mut self, waiting: Waiting) -> Result<(), Fail> {
+    async fn check_released_after_delay(&mut self, waiting: Waiting) -> Result<()> {
         let Waiting { name, raw, prepared, started } = waiting;
         let end = self.client.wait(prepared.id(), TIMEOUT).await?;
         let waited = started.elapsed();
@@ -263,7 +258,7 @@ impl Story<'_> {
         name: &'static str,
         wallet: &str,
         raw: Vec<u8>,
-    ) -> Result<(), Fail> {
+    ) -> Result<()> {
         let started = Instant::now();
         let prepared = self.prepared(name, wallet, &raw).await?;
         let chain = self.client.wallet(wallet).await?.chain;

@@ -4,12 +4,10 @@
 use std::time::Instant;
 
 use quorate_client::State;
+use quorate_founding::sample::SampleWallet;
 
 use super::{EXCHANGE, LARGE, SOL, Story, TIMEOUT};
-use crate::{
-    demo::report::CHAIN, fail::Fail, local::Key, sample::SampleWallet,
-    transactions::solana::transfer,
-};
+use crate::{DemoError, Result, demo::report::CHAIN, local::Key, transactions::solana::transfer};
 
 /// Wallet for a few large payments; a child of the demo's first key.
 pub(super) const VAULT: &str = "vault";
@@ -35,7 +33,7 @@ pub(super) fn vault(key: &Key) -> SampleWallet {
 
 impl Story<'_> {
     /// Makes one payment of most of the limit.
-    pub(super) async fn nearly_all(&mut self) -> Result<(), Fail> {
+    pub(super) async fn nearly_all(&mut self) -> Result<()> {
         self.report.title("13.5 SOL in one payment, against a limit of 15 SOL in 24 hours, needs 2 of 3 approvals");
         let raw = self.vault_payment(MOST).await?;
         let waiting = self.submit_and_approve("nearly-all", VAULT, raw).await?;
@@ -57,7 +55,7 @@ impl Story<'_> {
 
     /// With one of three nodes down, half of the remaining limit is available. The denial of a larger
     /// payment says so.
-    pub(super) async fn rest_without_a_node(&mut self) -> Result<(), Fail> {
+    pub(super) async fn rest_without_a_node(&mut self) -> Result<()> {
         self.report
             .title("1.5 SOL of the vault's limit remains; without node 3, half of it is available");
         let started = Instant::now();
@@ -68,8 +66,8 @@ impl Story<'_> {
         let reasons = reasons.map(|reason| format!("{reason}: {}", reason.remedy));
         let why = reasons.collect::<Vec<_>>().join("; ");
         self.report.refused("rest-too-large", CHAIN, &raw, &prepared, &why, started);
-        let told = ["1.5 SOL left", "at most 0.75 SOL"].map(|figure| why.contains(figure));
-        let refused = status.state == State::Denied && told == [true; 2];
+        let has_figures = why.contains("1.5 SOL left") && why.contains("at most 0.75 SOL");
+        let refused = status.state == State::Denied && has_figures;
         self.report.check("rest-too-large", refused, why);
         self.report.summary(
             "the last 1.5 SOL of the vault wallet's limit, which needs node 3 too: denied",
@@ -82,10 +80,10 @@ impl Story<'_> {
     }
 
     /// Builds a payment from the vault that costs `lamports` including its fee.
-    async fn vault_payment(&mut self, lamports: u64) -> Result<Vec<u8>, Fail> {
+    async fn vault_payment(&mut self, lamports: u64) -> Result<Vec<u8>> {
         self.payments = self.payments.saturating_add(1);
         let from = self.client.wallet(VAULT).await?.ed25519();
-        let from = from.ok_or_else(|| Fail::failed("the vault has no ed25519 key"))?;
+        let from = from.ok_or_else(|| DemoError::failed("the vault has no ed25519 key"))?;
         let lamports = lamports.saturating_sub(FEE);
         transfer(from, EXCHANGE, lamports, [self.payments; 32])
     }

@@ -2,6 +2,7 @@
 //! recipient has never held.
 
 use quorate_client::Order;
+use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     chain::Address,
@@ -13,11 +14,7 @@ use quorate_policy::{
 
 use super::{LARGE, SOL, Story, TIMEOUT};
 use crate::{
-    demo::report::CHAIN,
-    fail::Fail,
-    local::Key,
-    sample::{self, SampleAsset, SampleWallet},
-    transactions::solana::durable_transfer,
+    DemoError, Result, demo::report::CHAIN, local::Key, transactions::solana::durable_transfer,
 };
 
 /// A child of the demo's first key.
@@ -53,21 +50,22 @@ pub(in crate::demo) fn destinations() -> [(&'static str, String); 2] {
     [("settlement_to", SUPPLIER.to_string()), ("usdc", USDC.to_owned())]
 }
 
-fn none(what: &str) -> Fail {
-    Fail::failed(format_args!("missing {what}"))
+fn missing(what: &str) -> DemoError {
+    DemoError::failed(format_args!("missing {what}"))
 }
 
 impl Story<'_> {
     /// Makes a payment that was requested two minutes before its first approval.
-    pub(super) async fn late_approval(&mut self) -> Result<(), Fail> {
+    pub(super) async fn late_approval(&mut self) -> Result<()> {
         const NAME: &str = "late-approval";
         self.report.title(
             "5 SOL requested two minutes ago: a durable nonce keeps the transaction valid until it is approved",
         );
         let wallet = self.client.wallet(WALLET).await?;
         let from = wallet.ed25519().map(Address::from_bytes);
-        let from = from.ok_or_else(|| none("ed25519 key"))?;
-        let account = build::nonce_account(from, "quorate").ok_or_else(|| none("nonce account"))?;
+        let from = from.ok_or_else(|| missing("ed25519 key"))?;
+        let account =
+            build::nonce_account(from, "quorate").ok_or_else(|| missing("nonce account"))?;
         let raw = durable_transfer((from, SUPPLIER), 5 * SOL, account, NONCE)?;
         let order = Order::new(WALLET, raw.clone(), NAME, sample::INITIATOR);
         let made_ms = now_ms()?.saturating_sub(AGO_MS);
@@ -88,18 +86,18 @@ impl Story<'_> {
     }
 
     /// Pays a token to a recipient who has no token account yet.
-    pub(super) async fn new_recipient(&mut self) -> Result<(), Fail> {
+    pub(super) async fn new_recipient(&mut self) -> Result<()> {
         self.report.title(
             "250 USDC to a supplier without a token account: the same transaction creates one",
         );
 
         let from = self.client.wallet(WALLET).await?.ed25519();
         let from = from.map(Address::from_bytes);
-        let from = from.ok_or_else(|| none("ed25519 key"))?;
-        let mint = Address::parse(USDC).map_err(Fail::failed)?;
+        let from = from.ok_or_else(|| missing("ed25519 key"))?;
+        let mint = Address::parse(USDC).map_err(DemoError::failed)?;
         let program = TokenProgram::Token;
         let account = |owner| {
-            associated_token_account(owner, &mint, program).ok_or_else(|| none("token account"))
+            associated_token_account(owner, &mint, program).ok_or_else(|| missing("token account"))
         };
 
         let open = Instruction::open_token_account(from, SUPPLIER, mint, program);
@@ -111,14 +109,14 @@ impl Story<'_> {
             decimals: USDC_DECIMALS,
         };
         let instructions = [
-            open.ok_or_else(|| none("token account"))?,
+            open.ok_or_else(|| missing("token account"))?,
             Instruction::token_transfer(&token, 250 * USDC_UNIT),
         ];
 
         self.payments = self.payments.saturating_add(1);
         let blockhash = [self.payments; 32];
         let raw = build::message(from, &instructions, blockhash, Version::Legacy);
-        let raw = raw.map_err(Fail::failed)?;
+        let raw = raw.map_err(DemoError::failed)?;
         self.pay("usdc-to-new-recipient", WALLET, raw).await?;
         self.report.summary("250 USDC to a supplier, creating their token account: signed");
         Ok(())

@@ -1,16 +1,12 @@
 //! USDT on Tron, in builds that have the family.
 
 use prost::Message;
+use quorate_founding::sample::{SampleAsset, SampleWallet};
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::chain::Chain;
 
 use super::{APPROVAL_DELAY, Story};
-use crate::{
-    fail::Fail,
-    local::Key,
-    sample::{SampleAsset, SampleWallet},
-    transactions::erc20_transfer,
-};
+use crate::{DemoError, Result, local::Key, transactions::erc20_transfer};
 
 pub(super) const CHAIN: &str = "tron:nile";
 pub(super) const WALLET: &str = "tron-hot";
@@ -97,8 +93,8 @@ pub(super) fn wallet(key: &Key) -> SampleWallet {
 }
 
 /// Builds a USDT transfer to the exchange. No network has its reference block.
-fn usdt_transfer(from: &str, amount: u64) -> Result<Vec<u8>, Fail> {
-    let decode = |address| bitcoin::base58::decode_check(address).map_err(Fail::failed);
+fn usdt_transfer(from: &str, amount: u64) -> Result<Vec<u8>> {
+    let decode = |address| bitcoin::base58::decode_check(address).map_err(DemoError::failed);
     let value = Some(TriggerSmartContract {
         owner_address: decode(from)?,
         contract_address: decode(USDT)?,
@@ -119,7 +115,7 @@ fn usdt_transfer(from: &str, amount: u64) -> Result<Vec<u8>, Fail> {
 }
 
 impl Story<'_> {
-    pub(super) async fn usdt_on_tron(&mut self) -> Result<(), Fail> {
+    pub(super) async fn usdt_on_tron(&mut self) -> Result<()> {
         self.report.title("250 USDT on Tron needs no approval (TRC-20 transfer)");
         let raw = usdt_transfer(&self.client.wallet(WALLET).await?.address, 250 * UNIT)?;
         self.pay("tron-usdt", WALLET, raw).await?;

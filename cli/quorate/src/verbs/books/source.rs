@@ -6,6 +6,7 @@ use quorate_client::{
     Client, Error,
     books::{BooksError, BooksReader, ChainProgress, Row},
 };
+use quorate_founding::enrollment::PolicyFragment;
 use quorate_policy::{document::Document, time::format_utc};
 use zeroize::Zeroizing;
 
@@ -13,7 +14,6 @@ use crate::{
     args::books::WatcherKeyArgs,
     bounded,
     context::Context,
-    enrollment::PolicyFragment,
     fail::{Exit, Fail},
     output::Progress,
     verbs::transfer::active_policy,

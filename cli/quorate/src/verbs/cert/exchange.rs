@@ -4,6 +4,7 @@
 use std::{path::Path, time::Duration};
 
 use quorate_client::Client;
+use quorate_founding::enrollment::{self, RenewalFile};
 use quorate_proto::v1::{CertificateBatch, RenewalsQuery};
 use quorate_tls::pki::Revocations;
 use serde_json::json;
@@ -11,7 +12,6 @@ use tonic::{Response, Status};
 
 use crate::{
     context::Context,
-    enrollment::{self, RenewalFile},
     fail::{Exit, Fail},
     output::{Reply, shell_word},
 };
@@ -31,6 +31,7 @@ pub(super) async fn fetch(context: &Context, out: &Path) -> Result<Reply, Fail> 
     let policy = String::from_utf8_lossy(&client.policy(0).await?.document).into_owned();
     let count = requests.len();
     RenewalFile::Requests { policy, requests }.write(out)?;
+
     let human = format!(
         "fetched {count} renewal requests\nTake the public file to the CA, and run\n  quorate cert sign {} --dir CA_DIR",
         shell_word(out)
@@ -52,8 +53,10 @@ pub(super) async fn publish(context: &Context, file: &Path) -> Result<Reply, Fai
     let crl = enrollment::revocation_lists(&crl).map_err(|_| wrong_file())?;
     let number = Revocations::read(&crl).map_err(|_| wrong_file())?.number;
 
-    let (client, count) = (context.connect("operator").await?, certificates.len());
-    let (mut service, batch) = (client.renewals_api(), CertificateBatch { crl, certificates });
+    let client = context.connect("operator").await?;
+    let mut service = client.renewals_api();
+    let count = certificates.len();
+    let batch = CertificateBatch { crl, certificates };
     let newest = call(&client, service.publish_certificates(batch)).await?.crl_number;
     if newest > number && count == 0 {
         let message = format!("revocation list {number} is older than the published list {newest}");

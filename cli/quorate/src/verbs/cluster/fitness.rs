@@ -1,11 +1,12 @@
 //! Verifies and shows whether the cluster is fit for funds.
 
 use quorate_client::Client;
+use quorate_founding::enrollment::FoundingFile;
 use quorate_node_cli::help::wrap;
 use quorate_proto::verdict::{Assessment, Finding, Verdict};
 use serde_json::{Value, json};
 
-use crate::{context::Context, enrollment::FoundingFile, fail::Fail, output::printable};
+use crate::{context::Context, fail::Fail, output::printable};
 
 /// The width of the labels in the cluster's status.
 const LABEL_COLUMNS: usize = 10;

@@ -28,6 +28,7 @@ pub(in crate::verbs) mod wallet;
 use std::path::Path;
 
 use quorate_client::Client;
+use quorate_founding::sample;
 use quorate_policy::{
     chain::implementation,
     compare::compare,
@@ -48,7 +49,6 @@ use crate::{
     disk,
     fail::{Exit, Fail},
     output::{Reply, shell_word},
-    sample,
     verbs::proposal,
 };
 

@@ -1,6 +1,7 @@
 //! The founders in a first policy. Every host has compared the founding file, so a founder has
 //! exactly the name, role and key that it lists, and needs no check code.
 
+use quorate_founding::enrollment::{FoundingFile, Party, ServiceRole};
 use quorate_policy::{
     compare::{NewKey, cautions},
     credential::CredentialKey,
@@ -10,11 +11,7 @@ use quorate_policy::{
     },
 };
 
-use crate::{
-    context::Context,
-    enrollment::{FoundingFile, Party, ServiceRole},
-    fail::Fail,
-};
+use crate::{context::Context, fail::Fail};
 
 const APPROVER: &str = "an approver";
 const BACKEND: &str = "a backend";

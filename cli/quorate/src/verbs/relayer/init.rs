@@ -4,6 +4,12 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_founding::{
+    authority::{ClusterDir, Grant, check_name},
+    disk::private_dir,
+    enrollment::{Party, PolicyFragment, ServiceKey, ServiceRole},
+    layout::HolderKind,
+};
 use quorate_http::Target;
 use quorate_policy::{
     credential::CredentialKey,
@@ -16,21 +22,13 @@ use toml_edit::Value as TomlValue;
 use super::{endpoints::Endpoints, sweeper};
 use crate::{
     args::{
-        Place,
-        people::CertIssueArgs,
         relayer::{RelayerInitArgs, SecretArg},
         setup::PartyArgs,
     },
-    context::Context,
-    enrollment::{Party, PolicyFragment, ServiceKey, ServiceRole},
     fail::{Exit, Fail},
-    init,
     output::{Reply, shell_word},
     people,
-    verbs::{
-        cert::{files::ClusterDir, holders},
-        setup::keys::{create_party, private_dir},
-    },
+    verbs::setup::keys::create_party,
 };
 
 const TOP_UP_KEY_FILE: &str = "top-up.key";
@@ -54,10 +52,10 @@ struct ServiceDir {
     webhook_key: Option<String>,
 }
 
-pub(super) fn run(context: &Context, args: &RelayerInitArgs) -> Result<Reply, Fail> {
+pub(super) fn run(args: &RelayerInitArgs) -> Result<Reply, Fail> {
     let service = NewService::check(args)?;
     let (written, request) = match (&args.ca, &args.cluster_id) {
-        (Some(ca), _) => (service.with_certificate(context, ca)?, Value::Null),
+        (Some(ca), _) => (service.with_certificate(ca)?, Value::Null),
         (None, Some(cluster_id)) => service.with_request(cluster_id)?,
         _ => return Err(Fail::new(Exit::Usage, "pass --cluster-id or --ca")),
     };
@@ -123,7 +121,7 @@ impl<'a> NewService<'a> {
         };
 
         let name = args.name.as_ref().map_or_else(|| args.role.as_str(), PrincipalId::as_str);
-        holders::check_name(name)?;
+        check_name(name)?;
         let id = |name: &str| MachineId::parse(name).map_err(|error| usage("--name", &error));
         let top_up_id = (args.role == ServiceRole::Relayer).then(|| id(&format!("{name}-gas")));
 
@@ -149,21 +147,16 @@ impl<'a> NewService<'a> {
     }
 
     /// Creates the directory among the CA's clients, where it also gets new revocation lists.
-    fn with_certificate(&self, context: &Context, ca: &Path) -> Result<ServiceDir, Fail> {
-        let place = Place { dir: Some(ca.to_owned()) };
-        let cluster = ClusterDir::open(context, &place).map_err(|fail| {
+    fn with_certificate(&self, ca: &Path) -> Result<ServiceDir, Fail> {
+        let cluster = ClusterDir::open(ca).map_err(|fail| {
             fail.hint("--ca takes the directory that `quorate cluster init` wrote")
         })?;
-        cluster.authority()?;
-        let dir = cluster.layout().holders("client").join(self.id.as_str());
+        cluster.issuer()?;
+        let dir = cluster.layout.holders(HolderKind::Client).join(self.id.as_str());
         private_dir(&dir).map_err(|fail| {
             fail.hint("keys are never overwritten; for another service, choose another --name")
         })?;
-        let client = Some(self.id.to_string());
-        holders::issue(
-            context,
-            &CertIssueArgs { place, client, approver: None, days: CERTIFICATE_DAYS },
-        )?;
+        cluster.issue(&Grant::named(HolderKind::Client, self.id.as_str())?, CERTIFICATE_DAYS)?;
         self.write(&dir, &cluster.cluster.cluster_id)
     }
 
@@ -188,7 +181,7 @@ impl<'a> NewService<'a> {
     fn write(&self, dir: &Path, cluster_id: &ClusterId) -> Result<ServiceDir, Fail> {
         let (args, id, role) = (self.args, &self.id, self.args.role);
         let new_key = |id: &MachineId, file: &str| {
-            let key = init::new_key(&dir.join(file))?.verifying_key().to_bytes();
+            let key = quorate_founding::people::new_key(&dir.join(file))?;
             Ok::<_, Fail>(ServiceKey { id: id.clone(), key })
         };
         let key_file = format!("{}.key", role.as_str());

@@ -7,18 +7,17 @@ use std::{
 };
 
 use quorate_client::{Client, Options};
+use quorate_demo::local::Process;
+use quorate_founding::{
+    enrollment::{PolicyFragment, ServiceRole},
+    layout::{HolderKind, Layout},
+};
 use quorate_policy::document::{
     Document,
     relayer::{observer_key, relayer_key},
 };
 
-use crate::{
-    enrollment::{PolicyFragment, ServiceRole},
-    fail::Fail,
-    layout::Layout,
-    local::Process,
-    output::Output,
-};
+use crate::{fail::Fail, output::Output};
 
 /// Starts each service of a trial directory once.
 #[derive(Debug, Default)]
@@ -32,19 +31,30 @@ impl ChainServices {
     pub(super) async fn start_new(
         &mut self,
         output: Output,
-        (layout, executable): (&Layout, &Path),
+        layout: &Layout,
+        executable: &Path,
     ) -> Vec<Process> {
-        let dirs = layout.holders("client").read_dir().into_iter().flatten().flatten();
-        let dirs = dirs.map(|dir| dir.path()).filter(|dir| !self.started.contains(dir));
-        let waiting = Vec::from_iter(dirs.filter_map(|dir| {
-            Some((PolicyFragment::read(&dir.join(PolicyFragment::FILE)).ok()?, dir))
-        }));
-        let policy = if waiting.is_empty() { None } else { self.active_policy(layout).await };
+        let mut waiting = Vec::new();
+        for entry in layout.holders(HolderKind::Client).read_dir().into_iter().flatten().flatten() {
+            let dir = entry.path();
+            if !self.started.contains(&dir)
+                && let Ok(fragment) = PolicyFragment::read(&dir.join(PolicyFragment::FILE))
+            {
+                waiting.push((fragment, dir));
+            }
+        }
+        if waiting.is_empty() {
+            return Vec::new();
+        }
+        let Some(policy) = self.active_policy(layout).await else { return Vec::new() };
+
         let mut started = Vec::new();
         for (fragment, dir) in waiting {
-            if policy.as_ref().is_some_and(|policy| names(policy, &fragment)) {
-                let process = start(output, executable, fragment.role, &dir);
-                started.extend(process.inspect_err(|fail| output.must_see(&fail.message)));
+            if names(&policy, &fragment) {
+                match start(output, executable, fragment.role, &dir) {
+                    Ok(process) => started.push(process),
+                    Err(fail) => output.must_see(&fail.message),
+                }
                 self.started.insert(dir);
             }
         }
@@ -76,7 +86,8 @@ fn start(
     role: ServiceRole,
     dir: &Path,
 ) -> Result<Process, Fail> {
-    let (config, log) = (dir.join(role.config_file()), dir.join("log"));
+    let config = dir.join(role.config_file());
+    let log = dir.join("log");
     let process = Process::spawn(executable, role.command(), &config, &log, false)?;
     output.say(&format!("started a {}; its log is {}", role.as_str(), log.display()));
     Ok(process)

@@ -273,7 +273,7 @@ mod tests {
     use quorate_policy::credential::CredentialKey;
 
     use super::*;
-    use crate::sample::{Sample, SamplePerson, SampleWallet};
+    use quorate_founding::sample::{Sample, SamplePerson, SampleWallet};
 
     /// Returns a policy with one wallet, whose `path` line is replaced.
     fn policy(version: u64, wallet: &str, lines: &str) -> Document {

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_founding::enrollment::{PolicyFragment, ServiceKey, ServiceRole};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Kind, implementation},
@@ -28,7 +29,6 @@ use super::{
 use crate::{
     args::{change::ChangeArgs, relayer::RelayerAddArgs},
     context::Context,
-    enrollment::{PolicyFragment, ServiceKey, ServiceRole},
     fail::{Exit, Fail},
     output::Reply,
     verbs::policy::{founders, vaults::main_address},

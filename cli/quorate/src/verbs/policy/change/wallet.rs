@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{PublicKey, keys};
+use quorate_founding::sample;
 use quorate_policy::{
     chain::{Asset, Chain, Kind, implementation},
     document::{Document, Scope, address_list::ListId, relayer::is_top_up_machine, units::Units},
@@ -22,7 +23,6 @@ use crate::{
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable},
-    sample,
 };
 
 pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Result<Reply, Fail> {

@@ -1,13 +1,11 @@
 //! The profiles that `quorate setup accept` saves for a host's people and backends.
 
-use super::founding::OwnParty;
+use quorate_founding::{enrollment::Party, host::OwnParty, layout::Layout, sample};
+
 use crate::{
-    enrollment::Party,
     fail::Fail,
-    layout::Layout,
     output::shell_word,
     profile::{self, Initiator, Person, Profile},
-    sample,
 };
 
 /// Saves a profile under each party's name, and the first as the default. Returns a line for each.
