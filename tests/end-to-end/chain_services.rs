@@ -8,14 +8,14 @@ use std::{
     time::Duration,
 };
 
-use cli::{
+use cli::people;
+use quorate_demo::{
     demo::chain::ChainCluster,
     local::{
         LocalCluster,
         anvil::{Anvil, find_anvil},
         relayer::LocalRelayer,
     },
-    people,
 };
 use quorate_client::{Client, RequestId, TransferStatus};
 use quorate_policy::document::PolicyHash;

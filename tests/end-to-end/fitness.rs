@@ -4,57 +4,32 @@ mod addresses;
 mod pins;
 mod rules;
 
-use parking_lot::Mutex;
-use std::{
-    convert::Infallible,
-    fs,
-    marker::PhantomData,
-    path::Path,
-    sync::Arc,
-    task::{Context, Poll},
-};
+use std::{convert::Infallible, fs, marker::PhantomData, path::Path, sync::Arc, task::{Context, Poll}};
 
-use cli::{
-    local::{LocalCluster, free_address},
-    sample::SampleWallet,
-};
 use http_body_util::{BodyExt as _, Full};
+use parking_lot::Mutex;
 use prost::{Message as _, bytes::Bytes};
 use quorate_client::{Options, ceremony::Change};
 use quorate_core::identity::IdentityKey;
-use quorate_proto::{
-    link::backups::backup_digest,
-    v1::{
-        BackupReport, FitnessEvidence, FitnessQuery, NodeStatement, PolicyInfo, WalletList,
-        fitness_client::FitnessClient,
-        fitness_server::{Fitness, FitnessServer},
-        members_server::MembersServer,
-        operator_server::OperatorServer,
-        proposals_server::ProposalsServer,
-        readiness_server::ReadinessServer,
-        recovery_server::RecoveryServer,
-    },
-};
+use quorate_demo::local::{LocalCluster, free_address};
+use quorate_founding::{sample::SampleWallet, trial::TrialOptions};
+use quorate_proto::{link::backups::backup_digest, v1::{BackupReport, FitnessEvidence, FitnessQuery, NodeStatement, PolicyInfo, WalletList, fitness_client::FitnessClient, fitness_server::{Fitness, FitnessServer}, members_server::MembersServer, operator_server::OperatorServer, proposals_server::ProposalsServer, readiness_server::ReadinessServer, recovery_server::RecoveryServer}};
 use quorate_tls::{acceptor, dial, identity::SpkiPin};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
-use tonic::{
-    Request, Response, Status,
-    body::Body,
-    codegen::{BoxFuture, Service, http},
-    server::NamedService,
-    transport::Channel,
-};
+use tonic::{Request, Response, Status, body::Body, codegen::{BoxFuture, Service, http}, server::NamedService, transport::Channel};
 
-use crate::{
-    verbs::{printed, run, run_ok, text_of},
-    world::{ClusterBuilder, PAYEE, QUORATE, WALLET, poll, reconfigure_nodes, start_cluster},
-};
+use crate::{verbs::{printed, run, run_ok, text_of}, world::{ClusterBuilder, PAYEE, QUORATE, WALLET, poll, reconfigure_nodes, start_cluster}};
 
 /// A stopped cluster whose certificates outlast the check of 14 days.
 fn long_lived_cluster() -> (LocalCluster, TempDir) {
-    ClusterBuilder::new().init(|args| args.days = 90).stopped()
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let args = TrialOptions {
+        days: 90,
+        ..TrialOptions::local(dir.path().join("c"), free_address().expect("a port"))
+    };
+    (LocalCluster::create_as(Path::new(QUORATE), &args, false).expect("a cluster"), dir)
 }
 
 /// Writes a recovery key, and returns the table that backs up to it in the folder `backups`.

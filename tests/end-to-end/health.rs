@@ -5,25 +5,17 @@ mod postgres_tls;
 mod snapshots;
 mod transfers;
 
-use std::{
-    fs,
-    io::{Read as _, Write as _},
-    net::{SocketAddr, TcpStream},
-    path::{Path, PathBuf},
-};
+use std::{fs, io::{Read as _, Write as _}, net::{SocketAddr, TcpStream}, path::{Path, PathBuf}};
 
-use cli::local::{LocalCluster, free_address, scrape};
 use quorate_core::identity::ExchangeKey;
-use quorate_testkit::disk::SmallDisk;
-use quorate_testkit::wait::eventually;
+use quorate_demo::local::{LocalCluster, free_address, scrape};
+use quorate_founding::trial::{Coordinators, TrialOptions};
+use quorate_testkit::{disk::SmallDisk, wait::eventually};
 use rand_core::UnwrapErr;
 use serde_json::Value;
 
+use crate::{verbs::{quorate, run_ok}, world::{ClusterBuilder, QUORATE, TestCluster, WAIT_TIMEOUT, poll, stopped_cluster}};
 use self::postgres::Instance;
-use crate::{
-    verbs::{quorate, run_ok},
-    world::{ClusterBuilder, QUORATE, TestCluster, WAIT_TIMEOUT, poll, stopped_cluster},
-};
 
 const LIMITS: (u64, u64) = (1_000_000_000, 1_000_000);
 

@@ -2,17 +2,12 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use cli::{
-    local::{LocalCluster, free_address},
-    sample::SampleWallet,
-};
+use quorate_demo::local::{LocalCluster, free_address};
+use quorate_founding::{sample::SampleWallet, trial::TrialOptions};
 use quorate_policy::document::Document;
 use serde_json::Value;
 
-use crate::{
-    verbs::{assert_output, expect_exit, ok, run},
-    world::{ClusterBuilder, PAYEE, QUORATE, WALLET},
-};
+use crate::{verbs::{assert_output, expect_exit, ok, run}, world::{ClusterBuilder, PAYEE, QUORATE, WALLET}};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replacing_a_node_proposes_it_as_a_quota_holder_once() {

@@ -4,31 +4,17 @@
 pub(crate) mod faulty;
 mod saved;
 
-use std::time::Duration;
+use std::{fs, time::Duration};
 
-use std::fs;
-
-use cli::{fail::Exit, people, sample};
+use cli::{fail::Exit, people};
 use quorate_client::{Error, Prepared, Review, State, Stop};
 use quorate_coordinator::store::Store;
-use quorate_policy::{
-    approval::{Approval, Decision},
-    chain::Address,
-    document::Document,
-    reading::SignedNodeSummary,
-    reading::summary::Summary,
-    statement::{SignedStatement, Statement},
-    tally::Verdict::{self, Agrees, Behind, Differs, SetAside, Silent},
-};
-use quorate_proto::v1::{
-    self, node_reader_client::NodeReaderClient, readings_client::ReadingsClient,
-};
+use quorate_founding::sample;
+use quorate_policy::{approval::{Approval, Decision}, chain::Address, document::Document, reading::{SignedNodeSummary, summary::Summary}, statement::{SignedStatement, Statement}, tally::Verdict::{self, Agrees, Behind, Differs, SetAside, Silent}};
+use quorate_proto::v1::{self, node_reader_client::NodeReaderClient, readings_client::ReadingsClient};
 use serde_json::{Value, json};
 
-use crate::{
-    hostile::take_over,
-    world::{PAYEE, TestCluster, WAIT_TIMEOUT, poll},
-};
+use crate::{hostile::take_over, world::{PAYEE, TestCluster, WAIT_TIMEOUT, poll}};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a104_approvals_cover_the_summary_that_the_nodes_sign() {

@@ -1,22 +1,12 @@
 //! A cluster of real processes, with one key and one wallet, for one test.
 
-use std::{
-    fmt::Debug,
-    fs,
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::{fmt::Debug, fs, path::Path, time::{Duration, Instant}};
 
-use cli::{
-    args::ClusterInitArgs,
-    local::{Key, LocalCluster, free_address},
-    people,
-    sample::{self, SampleWallet},
-    transactions::solana::transfer,
-};
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
 use quorate_client::{Client, Order, Prepared, Released, Status, keys::confirmed_by};
 use quorate_core::identity::ExchangeKey;
+use quorate_demo::{local::{Key, LocalCluster}, transactions::solana::transfer};
+use quorate_founding::sample::{self, SampleWallet};
 use quorate_proto::v1::NodeInfo;
 use quorate_testkit::wait::Deadline;
 
@@ -88,7 +78,7 @@ fn rest_after(started: Instant) -> Duration {
 /// Describes a cluster without keys, in a temporary directory. By default it has three nodes and
 /// one coordinator on SQLite.
 pub(crate) struct ClusterBuilder {
-    args: ClusterInitArgs,
+    args: TrialOptions,
     coordinator_tables: String,
     dir: tempfile::TempDir,
 }
@@ -96,12 +86,12 @@ pub(crate) struct ClusterBuilder {
 impl ClusterBuilder {
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let args = ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"));
+        let args = TrialOptions::local(dir.path().join("c"), free_address().expect("a port"));
         Self { args, coordinator_tables: String::new(), dir }
     }
 
     /// Changes the arguments of `cluster init`.
-    pub(crate) fn init(mut self, edit: impl FnOnce(&mut ClusterInitArgs)) -> Self {
+    pub(crate) fn init(mut self, edit: impl FnOnce(&mut TrialOptions)) -> Self {
         edit(&mut self.args);
         self
     }

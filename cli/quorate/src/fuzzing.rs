@@ -1,12 +1,11 @@
 //! Private decoders, for the fuzz targets. They may change in any release.
 
-mod enrollment;
 mod files;
 mod sshsig;
 
 use clap::{Args, Command};
 
-pub use self::{enrollment::*, files::*, sshsig::*};
+pub use self::{files::*, sshsig::*};
 pub use crate::{receipt::fuzzing::*, verbs::fuzzing::*};
 
 /// Parses the words that follow a subcommand's name.

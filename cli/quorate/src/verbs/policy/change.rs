@@ -19,21 +19,13 @@ pub(in crate::verbs) mod wallet;
 use std::path::Path;
 
 use quorate_client::Client;
+use quorate_founding::sample;
 use quorate_policy::{compare::compare, document::PolicyHash};
 use quorate_policy_editors::{Draft, EditError, ErrorKind};
 use serde_json::json;
 
+use crate::{args::change::ChangeArgs, bounded, context::Context, disk, fail::{Exit, Fail}, output::{Reply, shell_word}, verbs::proposal};
 use super::{PolicyFile, active, changes, check, document_errors, founders, vaults, warnings};
-use crate::{
-    args::change::ChangeArgs,
-    bounded,
-    context::Context,
-    disk,
-    fail::{Exit, Fail},
-    output::{Reply, shell_word},
-    sample,
-    verbs::proposal,
-};
 
 impl From<EditError> for Fail {
     fn from(EditError { kind, message, hint }: EditError) -> Self {

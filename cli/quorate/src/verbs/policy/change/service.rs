@@ -1,20 +1,10 @@
 //! `quorate relayer add`: adds the services of policy fragments.
 
-use quorate_policy_editors::{
-    Draft, EditError, ErrorKind,
-    service::{self, NamedKey, NewServices, Role, Service},
-    wallet::NewWallet,
-};
+use quorate_founding::enrollment::{PolicyFragment, ServiceKey, ServiceRole};
+use quorate_policy_editors::{Draft, EditError, ErrorKind, service::{self, NamedKey, NewServices, Role, Service}, wallet::NewWallet};
 
+use crate::{args::relayer::RelayerAddArgs, context::Context, fail::{Exit, Fail}, output::Reply, verbs::policy::{founders, vaults::main_address}};
 use super::Change;
-use crate::{
-    args::relayer::RelayerAddArgs,
-    context::Context,
-    enrollment::{PolicyFragment, ServiceKey, ServiceRole},
-    fail::{Exit, Fail},
-    output::Reply,
-    verbs::policy::{founders, vaults::main_address},
-};
 
 pub(in crate::verbs) async fn add(context: &Context, args: &RelayerAddArgs) -> Result<Reply, Fail> {
     let mut services = Vec::new();

@@ -1,24 +1,12 @@
 //! `quorate wallet add`, `wallet asset add` and `wallet limit set`.
 
 use quorate_client::PublicKey;
+use quorate_founding::sample;
 use quorate_policy::chain::{Chain, implementation};
-use quorate_policy_editors::{
-    ApprovalTerms, Draft, EditError, Spending,
-    asset::{NewToken, TokenContract},
-    limit::NewLimit,
-    listed,
-    wallet::{Children, NewWallet, PaymentTerms, Purpose, RecipientList},
-};
+use quorate_policy_editors::{ApprovalTerms, Draft, EditError, Spending, asset::{NewToken, TokenContract}, limit::NewLimit, listed, wallet::{Children, NewWallet, PaymentTerms, Purpose, RecipientList}};
 
+use crate::{args::change::{AssetAddArgs, LimitSetArgs, SpendingArgs, WalletAddArgs}, context::Context, fail::Fail, output::Reply, verbs::policy::wallet_keys::{ConfirmedKey, confirmed_key}};
 use super::{Change, service};
-use crate::{
-    args::change::{AssetAddArgs, LimitSetArgs, SpendingArgs, WalletAddArgs},
-    context::Context,
-    fail::Fail,
-    output::Reply,
-    sample,
-    verbs::policy::wallet_keys::{ConfirmedKey, confirmed_key},
-};
 
 pub(in crate::verbs) async fn add(context: &Context, args: &WalletAddArgs) -> Result<Reply, Fail> {
     let mut change = Change::open(context, &args.change).await?;

@@ -1,0 +1,34 @@
+//! Transfers of lamports.
+
+use quorate_policy::{
+    chain::Address,
+    solana::{
+        Version,
+        build::{self, Instruction},
+    },
+};
+
+use crate::{DemoError, Result};
+
+/// The message of one transfer of lamports: the bytes that are signed.
+pub fn transfer(
+    from: [u8; 32],
+    to: [u8; 32],
+    lamports: u64,
+    blockhash: [u8; 32],
+) -> Result<Vec<u8>> {
+    let [from, to] = [from, to].map(Address::from_bytes);
+    build::transfer(from, to, lamports, blockhash, Version::Legacy).map_err(DemoError::invalid)
+}
+
+/// Builds a transfer that stays valid until the nonce account advances.
+pub(crate) fn durable_transfer(
+    (from, to): (Address, Address),
+    lamports: u64,
+    account: Address,
+    value: [u8; 32],
+) -> Result<Vec<u8>> {
+    let instructions =
+        [Instruction::advance_nonce(account, from), Instruction::transfer(from, to, lamports)];
+    build::message(from, &instructions, value, Version::Legacy).map_err(DemoError::invalid)
+}
