@@ -144,7 +144,7 @@ def linked_crates(target: str, *selection: str, rustflags: str = "") -> dict[str
 
 def receipt_page_packages() -> list[Component]:
     """Returns the npm packages that the header of the receipt page's bundle lists with their licences."""
-    comments = read(SOURCE / "cli/quorate/src/receipt/page/bundle.js").split("\n\n", 1)[0]
+    comments = read(SOURCE / "cli/evidence/src/receipt/page/bundle.js").split("\n\n", 1)[0]
     header = re.sub(r"^// ?", "", comments, flags=re.MULTILINE)
     _, *parts = re.split(r"^((?:@[\w.-]+/)?[a-z][\w.-]*) (\d+\.\d+\.\d+\S*)$", header, flags=re.MULTILINE)
     locked = json.loads(read(SOURCE / "clients/typescript/package-lock.json"))["packages"]

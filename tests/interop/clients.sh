@@ -97,7 +97,7 @@ check_typescript() {
   npm run --silent generate
   npm run --silent bundle
   root_manifest >"$work/package.json"
-  generated clients/typescript/src/schema.ts cli/quorate/src/receipt/page/bundle.js package.json
+  generated clients/typescript/src/schema.ts cli/evidence/src/receipt/page/bundle.js package.json
   npm run --silent check-page
   npm run --silent lint
   npm pack --loglevel warn

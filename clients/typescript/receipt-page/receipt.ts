@@ -1,4 +1,4 @@
-// Verifies a whole receipt. Keep the list of checks in cli/quorate/src/receipt/page/page.html in sync with this file.
+// Verifies a whole receipt. Keep the list of checks in cli/evidence/src/receipt/page/page.html in sync with this file.
 
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { taggedHash } from "../src/codec.js";

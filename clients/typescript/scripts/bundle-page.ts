@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { build } from "esbuild";
 
-const OUTPUT = "../../cli/quorate/src/receipt/page/bundle.js";
+const OUTPUT = "../../cli/evidence/src/receipt/page/bundle.js";
 
 function licenceNotice(folder: string): string {
   const { name, version } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
