@@ -13,6 +13,8 @@ use prost::Message as _;
 use quorate_audit::{Proof, Proven, Trust};
 use quorate_client::RequestId;
 use quorate_core::identity::IdentityKey;
+use quorate_evidence::incident::{bundle::BundleMetadata, entries, manifest::Manifest};
+use quorate_evidence::receipt::archive;
 use quorate_fuzz::files;
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::solana::NonceAccount;
@@ -65,11 +67,12 @@ fn check_nonce(bytes: &[u8]) {
 
 fn check_archive(bytes: &[u8]) {
     let (file, id) = (files::temporary(bytes), RequestId::from_bytes([0x11; 32]));
-    let Ok(Some(signed_tx)) = fuzzing::find_archived_transaction(file.path(), id) else { return };
+    let Ok(Some(request)) = archive::find(&[file.path().to_owned()], id) else { return };
+    let signed_tx = request.signed_tx();
     // A line may also be an array, or have an unknown field that is no valid `Value`.
     let may_match = |line: &str| match serde_json::from_str(line) {
         Ok(line @ Value::Object(_)) => {
-            line["request_id"] == id.to_string() && line["signed_tx"] == hex::encode(&signed_tx)
+            line["request_id"] == id.to_string() && line["signed_tx"] == hex::encode(signed_tx)
         }
         _ => line.contains(&id.to_string()),
     };
@@ -86,18 +89,19 @@ fn bundle_with(name: &str, bytes: &[u8]) -> tempfile::TempDir {
 fn check_entries(bytes: &[u8]) {
     let ((trust, genuine), mut count) = (&*LOG, 0);
     let bundle = bundle_with("logs/node-1.jsonl", bytes);
-    let read = fuzzing::read_bundle_entries(bundle.path(), trust, |found| {
+    let read = entries::read(bundle.path(), trust, |found| {
         if found.is_proven {
             assert_eq!((&found.origin, found.index), (&genuine.origin, genuine.record.index));
             assert_eq!(found.entry, genuine.record.entry);
         }
         count += 1;
+        Ok(())
     });
     assert!(read.is_err() || count == String::from_utf8_lossy(bytes).lines().count());
 }
 
 fn check_about(bytes: &[u8]) {
-    if let Ok(about) = fuzzing::read_bundle_metadata(bundle_with("bundle.json", bytes).path()) {
+    if let Ok(about) = BundleMetadata::read(bundle_with("bundle.json", bytes).path()) {
         assert_eq!(
             serde_json::to_value(about).expect("JSON")["format"],
             "quorate/incident-bundle/v1"
@@ -114,5 +118,5 @@ fn check_manifest(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let mut lines = Vec::from_iter(text.lines());
     lines.sort_unstable();
-    assert_eq!(fuzzing::check_bundle_manifest(folder.path()).is_ok(), lines == genuine);
+    assert_eq!(Manifest::check(folder.path()).is_ok(), lines == genuine);
 }

@@ -4,8 +4,8 @@
 
 use std::sync::LazyLock;
 
-use cli::fuzzing::verify_receipt;
 use libfuzzer_sys::fuzz_target;
+use quorate_evidence::receipt::Receipt;
 use quorate_fuzz::{files, script::Script};
 use serde_json::Value;
 
@@ -37,7 +37,11 @@ fuzz_target!(|bytes: &[u8]| {
     let edited =
         if script.below(8) == 1 { script.edit(text.as_bytes()) } else { text.clone().into() };
     let file = files::temporary(&edited);
-    match verify_receipt(file.path()) {
+    let verified = Receipt::read(file.path()).and_then(|receipt| {
+        receipt.verify(&[]).map_err(|error| error.in_file(file.path()))?;
+        Ok(receipt)
+    });
+    match verified {
         Ok(receipt) => {
             let receipt = serde_json::to_value(receipt).expect("JSON");
             let is_same = |it: &Value| SIGNED_FIELDS.iter().all(|name| it[name] == receipt[name]);

@@ -5,17 +5,20 @@
 #![no_main]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use cli::fail::Fail;
-use cli::fuzzing::{RecoveredKey, RecoveryArgs};
 use libfuzzer_sys::fuzz_target;
-use quorate_core::{backup, codec::Writer, export, id::Purpose, testing::rng};
+use quorate_core::{backup, codec::Writer, export, hd::DerivationPath, id::Purpose, testing::rng};
 use quorate_fuzz::backups::{of_member, recovery};
 use quorate_fuzz::{committee::Key, files, script::Script};
+use quorate_policy::chain::Chain;
 use quorate_policy::statement::{Signature, SignedStatement, Statement};
+use quorate_recover::{
+    Error, RecoveredKey, RecoveredWallet, Silent, WalletLocation, backups, exit_kit, input,
+    solana::balances,
+};
 use serde_json::json;
 
 /// The files of each command line, by their option. The first is edited.
@@ -84,30 +87,54 @@ fuzz_target!(|bytes: &[u8]| {
     let names = COMMANDS.get(choice).unwrap_or(&COMMANDS[choice % 5]);
     let files = names.iter().map(|it| files::temporary(&script.edit(GENUINE[it].as_bytes())));
     let files = Vec::from_iter(files);
-    let mut words = vec!["--chain=solana:mainnet", "--path=m", "--dry-run"];
-    for (name, file) in names.iter().zip(&files).filter(|(name, _)| **name != "--balances") {
-        words.extend(name.starts_with("--").then_some(*name));
-        words.push(file.path().to_str().expect("a path in UTF-8"));
-    }
-    let args = RecoveryArgs::parse(&words).expect("valid arguments");
-    let balances = (names[0] == "--balances").then(|| files[0].path());
-    if let Err(fail) = RecoveredKey::read(args).and_then(|key| check(&key, balances)) {
-        assert!(bytes.len() > 1, "a genuine file was refused: {fail:?}");
-        assert!(!fail.message.contains(&GENUINE["--secret-file"][16..48]), "{fail:?}");
+    let paths =
+        BTreeMap::from_iter(names.iter().copied().zip(files.iter().map(|file| file.path())));
+    if let Err(error) =
+        rebuild(&paths).and_then(|key| check(&key, paths.get("--balances").copied()))
+    {
+        assert!(bytes.len() > 1, "a genuine file was refused: {error:?}");
+        assert!(!error.message.contains(&GENUINE["--secret-file"][16..48]), "{error:?}");
     }
 });
 
-fn check(key: &RecoveredKey, balances: Option<&Path>) -> Result<(), Fail> {
+/// Rebuilds the key as the command does with these options.
+fn rebuild(paths: &BTreeMap<&str, &Path>) -> Result<RecoveredKey, Error> {
+    let package = paths.get("--package").map(|path| input::read_package(path)).transpose()?;
+    if let Some(path) = paths.get("--secret-file") {
+        return input::read_secret(path, package.expect("a package"));
+    }
+
+    let keys = [match paths.get("--exit-key") {
+        Some(path) => exit_kit::read_key(path, &[])?,
+        None => input::read_recovery_key(paths["--recovery-key"], &[])?,
+    }];
+    let mut key = if let Some(path) = paths.get("--export") {
+        quorate_recover::export::recover(path, &keys)?
+    } else if let Some(path) = paths.get("--exit-kit") {
+        exit_kit::open(path, &keys)?
+    } else {
+        let files = ["backup 1", "backup 2"].map(|name| PathBuf::from(paths[name]));
+        backups::recover(&Silent, &files, None, &keys)?
+    };
+    if let Some(package) = &package {
+        key.confirm(package)?;
+    }
+    Ok(key)
+}
+
+fn check(key: &RecoveredKey, balances_file: Option<&Path>) -> Result<(), Error> {
     let chain_code = Key::of(Purpose::Ed25519).public().chain_code();
-    assert_eq!(hex::encode(*key.secret()?), GENUINE["--secret-file"]);
+    assert_eq!(hex::encode(*key.secret_at(&DerivationPath::default())?), GENUINE["--secret-file"]);
     assert!(key.confirmed_chain_code().is_none_or(|it| it == chain_code));
 
-    let Some(path) = balances else { return Ok(()) };
-    let swept = key.read_balances(path)?;
+    let Some(path) = balances_file else { return Ok(()) };
+    let chain = Chain::parse("solana:mainnet").expect("a chain");
+    let location = WalletLocation::new(None, chain, DerivationPath::default(), None, None);
+    let wallet = RecoveredWallet::new(&Silent, key, &location, None)?;
     let mut mints = BTreeSet::new();
-    for (owner, mint) in swept.balances {
-        assert_eq!(owner.to_string(), swept.main_address);
-        assert!(mints.insert(mint), "an asset is swept twice");
+    for balance in balances::read(path, &wallet)? {
+        assert_eq!(balance.owner.to_string(), wallet.main.address);
+        assert!(mints.insert(balance.token.map(|token| token.mint)), "an asset is swept twice");
     }
     Ok(())
 }

@@ -1,43 +1,50 @@
 //! Collects evidence for each requirement of the CryptoCurrency Security Standard. It never
 //! declares a requirement met; only an auditor can.
 
-mod evidence;
+mod facts;
 
 use serde::Serialize;
 
-pub(crate) use self::evidence::Facts;
+pub use self::facts::Facts;
 
 /// Version of the standard that the requirement numbers refer to.
-pub(crate) const STANDARD: &str = "CCSS 9.0";
+pub const STANDARD: &str = "CCSS 9.0";
 
 const REQUIREMENTS: &str = include_str!("ccss/requirements.txt");
 
 /// One requirement and the evidence for it.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Row {
-    pub(crate) aspect: &'static str,
-    pub(crate) id: &'static str,
+pub struct Row {
+    /// The heading under which the standard lists it.
+    pub aspect: &'static str,
+    /// Its number in the standard.
+    pub id: &'static str,
     /// Lowest level of the standard that includes the requirement.
-    pub(crate) asked_from: &'static str,
-    pub(crate) asks: &'static str,
+    pub asked_from: &'static str,
+    /// What it requires.
+    pub asks: &'static str,
     /// Evidence that holds for every installation.
-    pub(crate) built_in: Option<&'static str>,
+    pub built_in: Option<&'static str>,
     /// Evidence found in this installation.
-    pub(crate) seen: Vec<String>,
+    pub seen: Vec<String>,
     /// Findings in this installation that an auditor will question.
-    pub(crate) concerns: Vec<String>,
-    pub(crate) operator_adds: &'static str,
+    pub concerns: Vec<String>,
+    /// The evidence that the operator must supply.
+    pub operator_adds: &'static str,
 }
 
-pub(crate) fn rows(facts: &Facts) -> Vec<Row> {
-    let (mut rows, mut aspect) = (Vec::new(), "");
+/// Returns every requirement, with the evidence for it among the facts.
+#[must_use]
+pub fn rows(facts: &Facts) -> Vec<Row> {
+    let mut rows = Vec::new();
+    let mut aspect = "";
     for line in REQUIREMENTS.lines().filter(|line| !line.starts_with('#')) {
         let fields: Vec<&str> = line.split('|').map(str::trim).collect();
         let [id, asked_from, asks, built_in, operator_adds] = fields[..] else {
             aspect = line;
             continue;
         };
-        let found = facts.about(id);
+        let found = facts.findings(id);
         rows.push(Row {
             aspect,
             id,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 use zeroize::Zeroizing;
 
-use crate::{bounded, fail::Fail};
+use crate::{Error, files};
 
 /// The maximum file size, in bytes.
 const MAX_FILE: u64 = 1024 * 1024;
@@ -43,18 +43,19 @@ pub(crate) struct Configuration {
 impl Configuration {
     /// Reads and redacts a configuration. Errors never quote the file, which may be a key passed by
     /// mistake.
-    pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
-        let wrong = || {
+    pub(crate) fn read(path: &Path) -> Result<Self, Error> {
+        let not_a_configuration = || {
             let file = path.display();
-            Fail::invalid(format_args!(
+            Error::invalid(format_args!(
                 "{file} is not a node.toml, coordinator.toml or watcher.toml"
             ))
             .hint("`quorate check-config` reports the problems in a configuration")
         };
 
-        let bytes = Zeroizing::new(bounded::read(path, MAX_FILE)?);
-        let text = Zeroizing::new(quorate_client::input::text(&bytes).ok_or_else(wrong)?);
-        let mut table: Table = text.parse().map_err(|_| wrong())?;
+        let bytes = Zeroizing::new(files::read(path, MAX_FILE)?);
+        let text =
+            Zeroizing::new(quorate_io::text::decode(&bytes).ok_or_else(not_a_configuration)?);
+        let mut table: Table = text.parse().map_err(|_| not_a_configuration())?;
 
         let base = path.parent().unwrap_or_else(|| Path::new("."));
         let (party, log) = if let Some(index) = table.get("index").and_then(Value::as_integer) {
@@ -69,7 +70,7 @@ impl Configuration {
             // No node cosigns a watcher's log, so a recipient could not verify it.
             ("watcher".to_owned(), None)
         } else {
-            return Err(wrong());
+            return Err(not_a_configuration());
         };
 
         for (name, value) in &mut table {

@@ -1,21 +1,22 @@
 //! The incident directory: who opened it and why, tasks with deadlines, and evidence bundles.
 
-pub(crate) mod bundle;
-pub(crate) mod entries;
-pub(crate) mod manifest;
-pub(crate) mod timeline;
+pub mod bundle;
+pub mod entries;
+pub mod manifest;
+pub mod timeline;
+pub mod verify;
 
 use std::{fmt::Write as _, os::unix::fs::DirBuilderExt as _, path::Path};
 
 use quorate_policy::time::format_utc;
 use serde::{Deserialize, Serialize};
 
-use crate::{bounded, disk, fail::Fail};
+use crate::{Error, files};
 
 const FORMAT: &str = "quorate/incident/v1";
 const RECORD: &str = "incident.json";
 /// The checklist that responders tick off and annotate.
-pub(crate) const TASKS: &str = "tasks.txt";
+pub const TASKS: &str = "tasks.txt";
 /// Maximum size of either file, in bytes.
 const MAX_FILE: u64 = 1024 * 1024;
 
@@ -68,29 +69,35 @@ const TO_DO: [(u64, &str); 16] = [
 
 /// The facts recorded when an incident is opened. They are unsigned until included in a bundle.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Incident {
+pub struct Incident {
     format: String,
-    pub(crate) opened_ms: u64,
-    pub(crate) by: String,
-    pub(crate) reason: String,
+    /// The time of opening.
+    pub opened_ms: u64,
+    /// The person who opened it.
+    pub by: String,
+    /// Their reason.
+    pub reason: String,
     /// Start of the period for which evidence is collected.
-    pub(crate) since_ms: u64,
-    pub(crate) contacts: Vec<String>,
-    pub(crate) tasks: Vec<Task>,
+    pub since_ms: u64,
+    contacts: Vec<String>,
+    tasks: Vec<Task>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Task {
-    pub(crate) due_ms: u64,
-    pub(crate) what: String,
+struct Task {
+    due_ms: u64,
+    what: String,
 }
 
 impl Incident {
-    pub(crate) fn new(
+    /// Opens an incident, with a deadline for each task.
+    #[must_use]
+    pub fn new(
         by: String,
         reason: String,
         contacts: Vec<String>,
-        (since_ms, opened_ms): (u64, u64),
+        since_ms: u64,
+        opened_ms: u64,
     ) -> Self {
         let task = |(hours, what): (u64, &str)| Task {
             due_ms: opened_ms.saturating_add(hours.saturating_mul(HOUR_MS)),
@@ -108,29 +115,38 @@ impl Incident {
     }
 
     /// Creates the directory, accessible only to its owner.
-    pub(crate) fn write(&self, dir: &Path) -> Result<(), Fail> {
+    ///
+    /// # Errors
+    /// It exists, or cannot be written.
+    pub fn write(&self, dir: &Path) -> Result<(), Error> {
         let made = std::fs::DirBuilder::new().mode(0o700).create(dir);
-        made.map_err(|e| Fail::write(dir, &e))?;
-        let record = serde_json::to_string_pretty(self).map_err(Fail::failed)?;
-        disk::write_new(&dir.join(RECORD), format!("{record}\n").as_bytes())?;
-        disk::write_new(&dir.join(TASKS), self.sheet().map_err(Fail::failed)?.as_bytes())
+        made.map_err(|e| Error::write(dir, &e))?;
+        let record = serde_json::to_string_pretty(self).map_err(Error::internal)?;
+        files::write_new(&dir.join(RECORD), format!("{record}\n").as_bytes())?;
+        files::write_new(&dir.join(TASKS), self.checklist().map_err(Error::internal)?.as_bytes())
     }
 
-    pub(crate) fn read(dir: &Path) -> Result<Self, Fail> {
+    /// Reads an incident directory.
+    ///
+    /// # Errors
+    /// It has no valid record.
+    pub fn read(dir: &Path) -> Result<Self, Error> {
         let path = dir.join(RECORD);
         let hint = "create an incident directory with `quorate incident start`";
-        let bytes = bounded::read(&path, MAX_FILE).map_err(|fail| fail.hint(hint))?;
-        let text = quorate_client::input::text(&bytes).unwrap_or_default();
-        let wrong = |why: &dyn std::fmt::Display| {
-            Fail::invalid(format_args!("{}: {why}", path.display())).hint(hint)
-        };
-        match serde_json::from_str::<Self>(&text).map_err(|e| wrong(&e))? {
-            incident if incident.format == FORMAT => Ok(incident),
-            _ => Err(wrong(&format_args!("its format is not {FORMAT}"))),
+        let bytes = files::read(&path, MAX_FILE).map_err(|error| error.hint(hint))?;
+        let text = quorate_io::text::decode(&bytes).unwrap_or_default();
+
+        let incident: Self =
+            serde_json::from_str(&text).map_err(|e| Error::invalid_file(&path, e).hint(hint))?;
+        if incident.format != FORMAT {
+            return Err(
+                Error::invalid_file(&path, format_args!("its format is not {FORMAT}")).hint(hint)
+            );
         }
+        Ok(incident)
     }
 
-    fn sheet(&self) -> Result<String, std::fmt::Error> {
+    fn checklist(&self) -> Result<String, std::fmt::Error> {
         let mut text = String::new();
         writeln!(text, "Opened   {} by {}", format_utc(self.opened_ms), self.by)?;
         writeln!(text, "Reason   {}", self.reason)?;

@@ -5,15 +5,14 @@
 //! file cannot establish which nodes are genuine; see [`Roster`].
 
 mod address_book;
-mod archive;
+pub mod archive;
 mod attestation;
 mod delta;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzzing;
-pub(crate) mod gather;
+mod evaluate;
+mod gather;
 mod hexadecimal;
 mod key;
-pub(crate) mod page;
+pub mod page;
 mod roster;
 mod statements;
 #[cfg(test)]
@@ -26,17 +25,16 @@ use quorate_policy::text::check_line;
 use serde::{Deserialize, Serialize};
 
 use self::{address_book::AddressRecords, hexadecimal::Hex, key::Key};
-pub(crate) use self::{
+pub use self::{
     address_book::VerifiedAddition,
-    attestation::Logged,
+    attestation::ProvenEntry,
+    gather::Sources,
     key::is_key_confirmed,
     roster::{Roster, excluded_nodes},
-    verify::Checked,
+    statements::VerifiedApproval,
+    verify::VerifiedReceipt,
 };
-use crate::{
-    bounded,
-    fail::{Exit, Fail},
-};
+use crate::{Error, ErrorKind, files};
 
 const FORMAT: &str = "quorate/receipt/v1";
 
@@ -44,10 +42,10 @@ const FORMAT: &str = "quorate/receipt/v1";
 /// statements, proofs and the additions of a full address book.
 const MAX_FILE: u64 = 64 * 1024 * 1024;
 
-/// A parsed receipt file. It proves nothing until [`Receipt::check`] succeeds.
+/// A parsed receipt file. It proves nothing until [`Receipt::verify`] succeeds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Receipt {
+pub struct Receipt {
     format: String,
     request: Hex<[u8; 32]>,
     /// The transaction summary, in the highest version that an attesting node logged.
@@ -55,7 +53,8 @@ pub(crate) struct Receipt {
     /// The summary as an older build words it, if a node or an approver used that too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lines_v1: Option<Vec<String>>,
-    pub(crate) cluster: Roster,
+    /// The nodes that the receipt claims for its cluster.
+    pub cluster: Roster,
     intent: Hex,
     /// The earlier request whose approvals count for this one.
     replaced: Option<Hex>,
@@ -77,38 +76,47 @@ pub(crate) struct Receipt {
 
 impl Receipt {
     /// Reads a receipt, accepting the encodings in which editors and mail clients save files.
-    pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
+    ///
+    /// # Errors
+    /// The file is not a receipt in a supported format.
+    pub fn read(path: &Path) -> Result<Self, Error> {
         #[derive(Deserialize)]
         struct Head {
             format: String,
         }
-        let wrong = |why: &dyn fmt::Display| {
-            let why = as_text(&why.to_string());
-            Fail::invalid(format_args!("{} is not a receipt: {why}", path.display()))
+
+        let not_a_receipt = |why: &dyn fmt::Display| {
+            let why = escape_line(&why.to_string());
+            Error::invalid(format_args!("{} is not a receipt: {why}", path.display()))
                 .hint("`quorate receipt get` writes one")
         };
-        let text = quorate_client::input::text(&bounded::read(path, MAX_FILE)?);
-        let text =
-            text.ok_or_else(|| wrong(&format_args!("it is {}", quorate_io::text::NOT_TEXT)))?;
-        let head: Head = serde_json::from_str(&text).map_err(|e| wrong(&e))?;
+        let text = quorate_io::text::decode(&files::read(path, MAX_FILE)?);
+        let text = text
+            .ok_or_else(|| not_a_receipt(&format_args!("it is {}", quorate_io::text::NOT_TEXT)))?;
+
+        let head: Head = serde_json::from_str(&text).map_err(|e| not_a_receipt(&e))?;
         if head.format == FORMAT {
-            serde_json::from_str(&text).map_err(|e| wrong(&e))
+            serde_json::from_str(&text).map_err(|e| not_a_receipt(&e))
         } else if head.format.starts_with("quorate/receipt/") {
-            Err(Fail::invalid(format_args!(
+            Err(Error::invalid(format_args!(
                 "{} has an unsupported receipt format; expected {FORMAT}",
                 path.display()
             ))
             .hint("check it with the build that wrote it, or a later one"))
         } else {
-            Err(wrong(&format_args!("its format is not {FORMAT}")))
+            Err(not_a_receipt(&format_args!("its format is not {FORMAT}")))
         }
     }
 
-    pub(crate) fn to_bytes(&self) -> Result<Vec<u8>, Fail> {
-        let mut bytes = serde_json::to_vec_pretty(self).map_err(Fail::failed)?;
+    /// Encodes the receipt as a file.
+    ///
+    /// # Errors
+    /// The file would be too large for a verifier.
+    pub fn to_bytes(&self) -> Result<Vec<u8>, Error> {
+        let mut bytes = serde_json::to_vec_pretty(self).map_err(Error::internal)?;
         bytes.push(b'\n');
         if !u64::try_from(bytes.len()).is_ok_and(|size| size <= MAX_FILE) {
-            return Err(Fail::invalid(format_args!(
+            return Err(Error::invalid(format_args!(
                 "the receipt is larger than the {MAX_FILE} bytes that a verifier accepts"
             ))
             .hint("keep the audit logs and the file of `quorate policy export` as evidence"));
@@ -120,7 +128,7 @@ impl Receipt {
 /// The reason that a receipt fails verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{part}: {why}")]
-pub(crate) struct VerifyError {
+pub struct VerifyError {
     /// The receipt field that failed.
     part: &'static str,
     why: String,
@@ -128,23 +136,22 @@ pub(crate) struct VerifyError {
 
 impl VerifyError {
     fn new(part: &'static str, why: impl fmt::Display) -> Self {
-        Self { part, why: as_text(&why.to_string()) }
+        Self { part, why: escape_line(&why.to_string()) }
     }
 
-    fn unless(holds: bool, part: &'static str, why: impl fmt::Display) -> Result<(), Self> {
-        if holds { Ok(()) } else { Err(Self::new(part, why)) }
-    }
-
-    /// Converts this error into a CLI failure for the file at `path`.
-    pub(crate) fn in_file(&self, path: &Path) -> Fail {
-        Fail::new(Exit::Security, format_args!("{} does not verify: {self}", path.display())).hint(
-            "do not trust its contents; request a new receipt, and keep this file as evidence",
-        )
+    /// Names the file whose receipt failed.
+    #[must_use]
+    pub fn in_file(&self, path: &Path) -> Error {
+        Error::new(ErrorKind::Forged, format_args!("{} does not verify: {self}", path.display()))
+            .hint(
+                "do not trust its contents; request a new receipt, and keep this file as evidence",
+            )
     }
 }
 
 /// Escapes untrusted text, so that it stays on one line and cannot hide or reorder characters.
-pub(crate) fn as_text(text: &str) -> String {
+#[must_use]
+pub fn escape_line(text: &str) -> String {
     if check_line(text).is_ok() {
         return text.to_owned();
     }

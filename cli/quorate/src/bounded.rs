@@ -1,11 +1,6 @@
 //! Reads files with a size limit. `docs/reference/cli.md` lists the limits.
 
-use std::{
-    fs::File,
-    io::{self, BufRead as _, BufReader, Read as _},
-    os::fd::AsFd as _,
-    path::Path,
-};
+use std::{fs::File, io, os::fd::AsFd as _, path::Path};
 
 pub(crate) use quorate_io::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE, TLS_FILE};
 use quorate_io::{bounded, text};
@@ -24,10 +19,6 @@ pub(crate) const XML_LIST_FILE: u64 = 1 << 30;
 pub(crate) const ABI_FILE: u64 = 16 << 20;
 /// The size limit of evidence against a node.
 pub(crate) const EVIDENCE_FILE: u64 = 64 << 20;
-/// The size limit of the encrypted shares of an exported key.
-pub(crate) const EXPORT_FILE: u64 = 64 << 20;
-/// The size limit of exported governance records.
-pub(crate) const RECORDS_FILE: u64 = 1 << 30;
 
 /// Reads a whole file or pipe of at most `most` bytes.
 pub(crate) fn read(path: &Path, most: u64) -> Result<Vec<u8>, Fail> {
@@ -53,26 +44,4 @@ pub(crate) fn read_or_stdin(path: &Path, most: u64) -> Result<Vec<u8>, Fail> {
     let input = io::stdin().as_fd().try_clone_to_owned().map(File::from);
     let bytes = input.and_then(|input| bounded::read_open(&input, most));
     bytes.map_err(|e| Fail::read(Path::new("standard input"), &e))
-}
-
-/// Iterates over the lines of a UTF-8 file, each of at most `most` bytes. Callers must stop at the
-/// first error.
-#[expect(clippy::disallowed_methods, reason = "`take` limits the read")]
-pub(crate) fn lines(
-    path: &Path,
-    most: u64,
-) -> Result<impl Iterator<Item = Result<String, Fail>>, Fail> {
-    let mut file = BufReader::new(File::open(path).map_err(|e| Fail::read(path, &e))?);
-    Ok(std::iter::from_fn(move || {
-        let (mut line, mut rest) = (String::new(), (&mut file).take(most.saturating_add(1)));
-        match rest.read_line(&mut line) {
-            Ok(0) => None,
-            Ok(_) if rest.limit() == 0 => {
-                let message = format!("{} has a line longer than {most} bytes", path.display());
-                Some(Err(Fail::invalid(message)))
-            }
-            Ok(_) => Some(Ok(line)),
-            Err(error) => Some(Err(Fail::read(path, &error))),
-        }
-    }))
 }

@@ -8,7 +8,7 @@ mod tables;
 use clap::{Args, Command};
 
 pub use self::{enrollment::*, files::*, sshsig::*, tables::*};
-pub use crate::{receipt::fuzzing::*, verbs::fuzzing::*};
+pub use crate::verbs::fuzzing::*;
 
 /// Parses the words that follow a subcommand's name.
 pub(crate) fn parse_args<A: Args>(words: &[&str]) -> Result<A, clap::Error> {

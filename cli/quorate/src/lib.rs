@@ -12,7 +12,8 @@
 //!
 //! The library is public only for the binary, the tests and the fuzz targets, and may change in any
 //! release. The code that runs a node and opens its store is in `quorate-node-cli`, which also
-//! builds the `quorate-node` binary.
+//! builds the `quorate-node` binary. Receipts and incident bundles are in `quorate-evidence`; key
+//! recovery and other wallets' key formats are in `quorate-recover`.
 //!
 //! # Where to find a rule
 //!
@@ -27,20 +28,15 @@
 //! | showing a change before it is signed | `verbs/policy/review.rs` |
 //! | drafting rules from an ABI | `verbs/policy/change/import_abi/` |
 //! | reading block list files; payout files; price files | `verbs/policy/blocklist/`; `payouts.rs`; `prices.rs` |
-//! | verifying signing receipts, with the shared `tests/vectors/receipts` | `receipt/` |
-//! | rebuilding a key for other wallets | `verbs/backup/recover/` |
 //! | size limits of files | `bounded.rs` |
-//! | showing a configuration without its secrets | `configuration.rs` |
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 
 pub mod args;
 mod bench;
 mod bounded;
-mod ccss;
 mod certificate_metrics;
 mod committee;
-mod configuration;
 mod context;
 pub mod demo;
 mod device_key;
@@ -53,20 +49,18 @@ pub mod fail;
 #[doc(hidden)]
 pub mod fuzzing;
 mod host_port;
-mod incident;
 pub mod init;
 pub mod layout;
+mod library_errors;
 mod lifetime;
 pub mod local;
 mod node_inbox;
 mod offline;
 mod output;
-mod payload;
 mod payouts;
 pub mod people;
 mod prices;
 mod profile;
-mod receipt;
 mod recipient;
 mod recipient_warnings;
 pub mod sample;

@@ -15,17 +15,18 @@ use quorate_core::{
     identity::ExchangeKey,
     keys::{KeyShare, PublicKeyPackage},
 };
-use quorate_node_cli::backup::{Problem, file::BackupFile, shelf};
+use quorate_node_cli::{
+    backup::{Problem, file::BackupFile, shelf},
+    output::printable,
+};
 
-use super::{key::RecoveredKey, source::BACKUP_FILE};
 use crate::{
-    bounded,
-    fail::{Exit, Fail},
-    output::{Output, Progress, printable},
+    Error, ErrorKind, RecoveredKey, Reporter,
+    input::{self, BACKUP_FILE},
 };
 
 /// The extension of a file with governance records.
-pub(super) const RECORDS: &str = "records";
+pub(crate) const RECORDS: &str = "records";
 
 /// The most files of one kind that one run reads.
 const MAX_FILES: usize = 10_000;
@@ -43,34 +44,38 @@ struct ShareSet {
 }
 
 /// The files that were skipped, each with its cause.
-struct SkippedFiles {
-    output: Output,
-    causes: Vec<Fail>,
+struct SkippedFiles<'a> {
+    reporter: &'a dyn Reporter,
+    causes: Vec<Error>,
 }
 
-impl SkippedFiles {
-    fn add(&mut self, cause: Fail) {
-        self.output.must_see(&format!("skipped {}", cause.message));
+impl SkippedFiles<'_> {
+    fn add(&mut self, cause: Error) {
+        self.reporter.warn(&format!("skipped {}", cause.message));
         self.causes.push(cause);
     }
 
-    /// Adds the causes to a failure. The first one decides its exit code and hint.
-    fn explain(&self, fail: Fail) -> Fail {
-        let Some(first) = self.causes.first() else { return fail };
-        let causes = self.causes.iter().take(MAX_CAUSES).map(|it| it.message.as_str());
-        let message = format!("{}; {}", fail.message, causes.collect::<Vec<_>>().join("; "));
-        Fail { message, exit: first.exit, hint: first.hint.clone().or(fail.hint) }
+    /// Adds the causes to a failure. The first one decides its kind and hint.
+    fn explain(&self, error: Error) -> Error {
+        let Some(first) = self.causes.first() else { return error };
+        let causes = self.causes.iter().take(MAX_CAUSES).map(|cause| cause.message.as_str());
+        let message = format!("{}; {}", error.message, causes.collect::<Vec<_>>().join("; "));
+        Error { message, kind: first.kind, hint: first.hint.clone().or(error.hint) }
     }
 }
 
-pub(super) fn recover(
-    output: Output,
+/// Rebuilds a key from backup files and directories of them. `wanted` selects one key by name or id.
+///
+/// # Errors
+/// No sharing of that key has a threshold of backups that the recovery keys open.
+pub fn recover(
+    reporter: &dyn Reporter,
     paths: &[PathBuf],
     wanted: Option<&str>,
     recovery_keys: &[ExchangeKey],
-) -> Result<RecoveredKey, Fail> {
-    let _progress = Progress::spinner(output, "decrypting backups");
-    let mut skipped = SkippedFiles { output, causes: Vec::new() };
+) -> Result<RecoveredKey, Error> {
+    let _task = reporter.begin("decrypting backups", None);
+    let mut skipped = SkippedFiles { reporter, causes: Vec::new() };
     let mut backups = Vec::new();
     for path in list_backups(paths)? {
         match read(&path) {
@@ -97,19 +102,19 @@ pub(super) fn recover(
             }
         };
         opened.insert((epoch, attempt, file.node()));
-        let known = sets.iter().position(|set| set.package == *share.public());
-        let mut set = known.map_or_else(
-            || ShareSet {
+
+        let mut set = match sets.iter().position(|set| set.package == *share.public()) {
+            Some(position) => sets.remove(position),
+            None => ShareSet {
                 package: share.public().clone(),
                 shares: BTreeMap::new(),
                 nodes: BTreeSet::new(),
             },
-            |at| sets.remove(at),
-        );
+        };
         set.nodes.insert(file.node());
         set.shares.insert(share.index(), share);
         if set.shares.len() >= usize::from(set.package.params().threshold()) {
-            output.note(&format!("using key {}, {}", printable(file.key()), set.describe()));
+            reporter.note(&format!("using key {}, {}", printable(file.key()), set.describe()));
             return RecoveredKey::from_shares(set.package, &set.shares);
         }
         sets.push(set);
@@ -118,20 +123,20 @@ pub(super) fn recover(
 }
 
 /// Lists the named backups, and those in the named directories.
-pub(super) fn list_backups(paths: &[PathBuf]) -> Result<BTreeSet<PathBuf>, Fail> {
+pub(crate) fn list_backups(paths: &[PathBuf]) -> Result<BTreeSet<PathBuf>, Error> {
     let mut files = list(paths, "backup")?;
     // A shell pattern such as `backups/*` also matches the records files.
-    files.retain(|file| file.extension().is_none_or(|it| it != RECORDS));
+    files.retain(|file| file.extension().is_none_or(|extension| extension != RECORDS));
     Ok(files)
 }
 
 /// Lists the named files, and those with this extension in the named directories.
-pub(super) fn list(paths: &[PathBuf], extension: &str) -> Result<BTreeSet<PathBuf>, Fail> {
+pub(crate) fn list(paths: &[PathBuf], extension: &str) -> Result<BTreeSet<PathBuf>, Error> {
     let mut files = BTreeSet::new();
     let mut add = |file: PathBuf| {
         files.insert(file);
         if files.len() > MAX_FILES {
-            return Err(Fail::invalid(format_args!(
+            return Err(Error::invalid(format_args!(
                 "more than {MAX_FILES} {extension} files were given"
             ))
             .hint("pass only the newest files of each node"));
@@ -140,10 +145,10 @@ pub(super) fn list(paths: &[PathBuf], extension: &str) -> Result<BTreeSet<PathBu
     };
 
     for path in paths {
-        if fs::metadata(path).map_err(|e| Fail::read(path, &e))?.is_dir() {
-            for entry in fs::read_dir(path).map_err(|e| Fail::read(path, &e))? {
-                let file = entry.map_err(|e| Fail::read(path, &e))?.path();
-                if file.extension().is_some_and(|it| it == extension) {
+        if fs::metadata(path).map_err(|e| Error::read(path, &e))?.is_dir() {
+            for entry in fs::read_dir(path).map_err(|e| Error::read(path, &e))? {
+                let file = entry.map_err(|e| Error::read(path, &e))?.path();
+                if file.extension().is_some_and(|found| found == extension) {
                     add(file)?;
                 }
             }
@@ -154,8 +159,8 @@ pub(super) fn list(paths: &[PathBuf], extension: &str) -> Result<BTreeSet<PathBu
     Ok(files)
 }
 
-pub(super) fn read(path: &Path) -> Result<BackupFile, Fail> {
-    BackupFile::parse_saved(&bounded::read(path, BACKUP_FILE)?)
+pub(crate) fn read(path: &Path) -> Result<BackupFile, Error> {
+    BackupFile::parse_saved(&input::read(path, BACKUP_FILE)?)
         .map_err(|problem| named(path, problem))
 }
 
@@ -163,8 +168,8 @@ pub(super) fn read(path: &Path) -> Result<BackupFile, Fail> {
 fn select_key(
     mut backups: Vec<NamedBackup>,
     wanted: Option<&str>,
-    skipped: &mut SkippedFiles,
-) -> Result<Vec<NamedBackup>, Fail> {
+    skipped: &mut SkippedFiles<'_>,
+) -> Result<Vec<NamedBackup>, Error> {
     // A damaged file can state any key, so each key needs one file that verifies.
     let mut names: BTreeMap<String, String> = BTreeMap::new();
     backups.retain(|(path, file)| {
@@ -193,22 +198,25 @@ fn select_key(
             Ok(backups)
         }
         (0, Some(wanted)) if !all.is_empty() => Err(skipped.explain(
-            Fail::invalid(format_args!("no backup is of key {wanted}; the backups are of {all}"))
+            Error::invalid(format_args!("no backup is of key {wanted}; the backups are of {all}"))
                 .hint("add the backups of that key, or pass one of these names or ids with --key"),
         )),
         (0, _) => Err(skipped.explain(too_few(&[]))),
-        _ => Err(Fail::invalid(format_args!("the backups are of different keys: {all}"))
+        _ => Err(Error::invalid(format_args!("the backups are of different keys: {all}"))
             .hint("choose one by its name or id with --key")),
     }
 }
 
 fn decrypt(file: &BackupFile, recovery_keys: &[ExchangeKey]) -> Result<KeyShare, Problem> {
     let verified = file.verify_contents()?;
-    let publics = recovery_keys.iter().map(|key| hex::encode(key.public()));
-    let mut keys = recovery_keys.iter().zip(publics.clone());
-    let (key, _) = keys
-        .find(|(_, public)| file.recovery_keys().any(|listed| listed == public))
-        .ok_or_else(|| Problem::NotFor(publics.collect::<Vec<_>>().join(" or ")))?;
+    let public_key = |key: &ExchangeKey| hex::encode(key.public());
+    let is_listed =
+        |key: &&ExchangeKey| file.recovery_keys().any(|listed| listed == public_key(key));
+    let Some(key) = recovery_keys.iter().find(is_listed) else {
+        return Err(Problem::NotFor(
+            Vec::from_iter(recovery_keys.iter().map(public_key)).join(" or "),
+        ));
+    };
     verified.open(key).map(|(_, _, held)| held.share)
 }
 
@@ -226,21 +234,21 @@ impl ShareSet {
     }
 }
 
-fn too_few(sets: &[ShareSet]) -> Fail {
+fn too_few(sets: &[ShareSet]) -> Error {
     let found = sets.iter().map(ShareSet::describe).collect::<Vec<_>>().join("; ");
     match sets {
-        [] => Fail::invalid("no usable backup was found")
+        [] => Error::invalid("no usable backup was found")
             .hint("pass the files that `quorate backup create` wrote, or their directories"),
-        [_] => Fail::invalid(format_args!("too few backups: {found}"))
+        [_] => Error::invalid(format_args!("too few backups: {found}"))
             .hint("add backups of the same epoch from other nodes"),
-        _ => Fail::new(
-            Exit::Conflict,
+        _ => Error::new(
+            ErrorKind::Conflict,
             format_args!("the backups are of different epochs, which cannot be combined: {found}"),
         )
         .hint("add backups until one epoch has enough; it need not be the latest"),
     }
 }
 
-fn named(path: &Path, problem: Problem) -> Fail {
-    Fail::from(shelf::named(path, problem))
+fn named(path: &Path, problem: Problem) -> Error {
+    Error::from(shelf::named(path, problem))
 }

@@ -3,9 +3,10 @@
 //! `--wallet` never drops an address silently. It takes the wallet from the newest policy version
 //! that has it, and warns of every address that the run leaves out.
 
-use std::{collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt, path::PathBuf};
 
 use quorate_core::{hd::DerivationPath, id::NodeId, keys::PublicKeyPackage};
+use quorate_node_cli::output::printable;
 use quorate_policy::{
     chain::{Chain, implementation},
     child_range::ChildRange,
@@ -16,96 +17,114 @@ use quorate_policy::{
     },
 };
 
-use super::{policies, wallet::MAX_DEPOSITS};
-use crate::{
-    args::recover::BackupRecoverArgs,
-    fail::{Exit, Fail},
-    output::{Output, printable},
-};
+use crate::{Error, ErrorKind, Reporter, records, wallet::MAX_DEPOSITS};
 
 /// The number of deposit addresses that `--wallet` takes from a range that is too large for one run.
 const DEFAULT_DEPOSITS: u32 = 1_000;
 
 /// The values that determine a wallet's addresses.
 #[derive(Clone, Debug)]
-pub(super) struct WalletLocation {
+pub struct WalletLocation {
     /// The key's name or id, unless the source has only one key.
-    pub(super) key: Option<String>,
-    pub(super) chain: Chain,
-    pub(super) path: DerivationPath,
-    pub(super) children: Option<ChildRange>,
+    pub key: Option<String>,
+    /// The wallet's chain.
+    pub chain: Chain,
+    /// The path of its main address.
+    pub path: DerivationPath,
+    /// The deposit addresses of this run.
+    pub children: Option<ChildRange>,
     /// The highest `max_change_index` that these addresses ever had.
-    pub(super) max_change_index: Option<u32>,
+    pub(crate) max_change_index: Option<u32>,
     /// The nodes that attest the policy from which these values come; `None` for flags.
     attesters: Option<BTreeSet<NodeId>>,
 }
 
+/// Selects a wallet in the governance records.
+#[derive(Debug)]
+pub struct WalletQuery<'a> {
+    /// The wallet's name in the policy.
+    pub name: &'a str,
+    /// The part of its deposit addresses to recover.
+    pub children: Option<ChildRange>,
+    /// A change bound that applies if the records have no higher one.
+    pub max_change_index: Option<u32>,
+    /// Whether the caller will check an address, which shows which of several keys is genuine.
+    pub has_expected_address: bool,
+}
+
 impl WalletLocation {
-    pub(super) fn resolve(output: Output, args: &BackupRecoverArgs) -> Result<Self, Fail> {
-        let children = args.children.clone();
-        let max_change_index = args.max_change_index;
-        match (&args.wallet, args.chain, args.path.clone()) {
-            (Some(name), ..) => {
-                let (versions, attesters): (Vec<_>, Vec<_>) =
-                    policies::read(output, &args.files)?.into_iter().unzip();
-                let (mut wallet, warnings) = Self::newest(&versions, name)?;
-                if args.expect_address.is_none() {
-                    wallet.check_only_key(&versions, name)?;
-                }
+    /// Takes the values as the user states them.
+    #[must_use]
+    pub const fn new(
+        key: Option<String>,
+        chain: Chain,
+        path: DerivationPath,
+        children: Option<ChildRange>,
+        max_change_index: Option<u32>,
+    ) -> Self {
+        Self { key, chain, path, children, max_change_index, attesters: None }
+    }
 
-                wallet.max_change_index = wallet.max_change_index.max(max_change_index);
+    /// Finds a wallet in the governance records beside backups.
+    ///
+    /// # Errors
+    /// No attested policy has the wallet, or the policies contradict each other or the query.
+    pub fn from_records(
+        reporter: &dyn Reporter,
+        backups: &[PathBuf],
+        query: WalletQuery<'_>,
+    ) -> Result<Self, Error> {
+        let name = query.name;
+        let policies = records::attested_policies(reporter, backups)?;
+        let source =
+            policies.iter().find(|policy| Self::in_policy(&policy.document, name).is_some());
+        let attesters = source.map(|policy| policy.attesters.clone()).unwrap_or_default();
+        let versions = Vec::from_iter(policies.into_iter().map(|policy| policy.document));
 
-                let mut attested = versions.iter().zip(attesters);
-                let source = attested.find(|(it, _)| Self::in_policy(it, name).is_some());
-                wallet.attesters = Some(source.map(|(_, nodes)| nodes).unwrap_or_default());
-
-                output.note(&format!("wallet {name} is {wallet}"));
-                for warning in &warnings {
-                    output.must_see(warning);
-                }
-                if let Some(warning) = wallet.unbounded_change(&versions, name) {
-                    output.must_see(&warning);
-                }
-                wallet.select_children(output, children)
-            }
-            (None, Some(chain), Some(path)) => Ok(Self {
-                key: args.key.clone(),
-                chain,
-                path,
-                children,
-                max_change_index,
-                attesters: None,
-            }),
-            (None, ..) => Err(Fail::new(Exit::Usage, "no wallet was named")
-                .hint("pass --wallet, or --chain and --path")),
+        let (mut wallet, warnings) = Self::newest(&versions, name)?;
+        if !query.has_expected_address {
+            wallet.check_only_key(&versions, name)?;
         }
+        wallet.max_change_index = wallet.max_change_index.max(query.max_change_index);
+        wallet.attesters = Some(attesters);
+
+        reporter.note(&format!("wallet {name} is {wallet}"));
+        for warning in &warnings {
+            reporter.warn(warning);
+        }
+        if let Some(warning) = wallet.unbounded_change(&versions, name) {
+            reporter.warn(&warning);
+        }
+        wallet.select_children(reporter, query.children)
     }
 
     /// Refuses a wallet that had another key. Anybody can add backups of their own key with a later
     /// policy version, and the files cannot show which of the two keys is the real one.
-    fn check_only_key(&self, versions: &[Document], name: &str) -> Result<(), Fail> {
-        let mut locations = versions.iter().filter_map(|it| Self::in_policy(it, name));
-        let Some(other) = locations.find(|it| it.key != self.key) else { return Ok(()) };
+    fn check_only_key(&self, versions: &[Document], name: &str) -> Result<(), Error> {
+        let mut locations = versions.iter().filter_map(|policy| Self::in_policy(policy, name));
+        let Some(other) = locations.find(|location| location.key != self.key) else {
+            return Ok(());
+        };
 
         let message = format!("the records give wallet {name} two keys, and one may be forged");
-        Err(Fail::new(Exit::Conflict, message).hint(format_args!(
+        Err(Error::new(ErrorKind::Conflict, message).hint(format_args!(
             "pass --expect-address with its address, or replace --wallet by `{self}` or `{other}`"
         )))
     }
 
     /// Refuses values from a policy that no member of the recovered key attests.
-    pub(super) fn check_attesters(&self, package: &PublicKeyPackage) -> Result<(), Fail> {
+    pub(crate) fn check_attesters(&self, package: &PublicKeyPackage) -> Result<(), Error> {
         let is_member = |node: &NodeId| package.index_of(node).is_some();
         if self.attesters.as_ref().is_none_or(|nodes| nodes.iter().any(is_member)) {
             return Ok(());
         }
         let message = "no node that holds this key attests the policy that names the wallet";
-        Err(Fail::new(Exit::Security, message)
+        Err(Error::new(ErrorKind::Forged, message)
             .hint("pass only the backups and records of the key's nodes, or use --key, --chain and --path"))
     }
 
     fn in_policy(policy: &Document, name: &str) -> Option<Self> {
-        let wallet = policy.wallets().values().find(|it| it.id.as_str() == name)?;
+        let wallet = policy.wallets().values().find(|wallet| wallet.id.as_str() == name)?;
         Some(Self {
             key: Some(hex::encode(wallet.key_id)),
             chain: wallet.chain,
@@ -151,20 +170,23 @@ impl WalletLocation {
 
     /// Finds a wallet in policy versions that are sorted from the newest to the oldest. Also
     /// returns a warning for its removal, and for each earlier set of addresses.
-    fn newest(versions: &[Document], name: &str) -> Result<(Self, Vec<String>), Fail> {
-        let mut found =
-            versions.iter().filter_map(|it| Some((it.version(), Self::in_policy(it, name)?)));
+    fn newest(versions: &[Document], name: &str) -> Result<(Self, Vec<String>), Error> {
+        let mut found = versions
+            .iter()
+            .filter_map(|policy| Some((policy.version(), Self::in_policy(policy, name)?)));
         let (version, newest) = found.next().ok_or_else(|| unknown_wallet(versions, name))?;
         let newest = newest.with_change_bound(versions);
 
         let mut warnings = Vec::new();
-        if let Some(last) = versions.first().map(Document::version).filter(|it| *it > version) {
+        if let Some(last) = versions.first().map(Document::version)
+            && last > version
+        {
             warnings.push(format!("WARNING: policy version {last} no longer has wallet {name}; using version {version}"));
         }
 
         let mut reported = vec![newest.clone()];
         for (other_version, other) in found {
-            if reported.iter().any(|it| it.covers(&other)) {
+            if reported.iter().any(|location| location.covers(&other)) {
                 continue;
             }
             let other = other.with_change_bound(versions);
@@ -172,7 +194,7 @@ impl WalletLocation {
                 let message = format!(
                     "the nodes attest two policies of version {version}, in which wallet {name} differs"
                 );
-                return Err(Fail::new(Exit::Conflict, message)
+                return Err(Error::new(ErrorKind::Conflict, message)
                     .hint(format_args!("replace --wallet by `{newest}`, then by `{other}`")));
             }
             warnings.push(format!(
@@ -185,8 +207,10 @@ impl WalletLocation {
 
     /// Returns whether every address of `other` is also one of these.
     fn covers(&self, other: &Self) -> bool {
-        (&self.key, self.chain, &self.path) == (&other.key, other.chain, &other.path)
-            && other.children.as_ref().is_none_or(|it| self.has_children(it))
+        self.key == other.key
+            && self.chain == other.chain
+            && self.path == other.path
+            && other.children.as_ref().is_none_or(|range| self.has_children(range))
     }
 
     fn has_children(&self, range: &ChildRange) -> bool {
@@ -194,18 +218,22 @@ impl WalletLocation {
     }
 
     /// Narrows the wallet's deposit addresses to those of this run.
-    fn select_children(self, output: Output, wanted: Option<ChildRange>) -> Result<Self, Fail> {
+    fn select_children(
+        self,
+        reporter: &dyn Reporter,
+        wanted: Option<ChildRange>,
+    ) -> Result<Self, Error> {
         let children = match (wanted, &self.children) {
             (Some(wanted), _) if self.has_children(&wanted) => Some(wanted),
             (Some(wanted), _) => {
                 let message = format!("{wanted} is not within the wallet's deposit addresses");
-                return Err(Fail::new(Exit::Usage, message).hint(format_args!(
+                return Err(Error::new(ErrorKind::Usage, message).hint(format_args!(
                     "the wallet is `{self}`; for other addresses, replace --wallet by these flags"
                 )));
             }
             (None, Some(all)) if is_too_large(all) => {
                 let start = all.take(DEFAULT_DEPOSITS);
-                output.must_see(&format!(
+                reporter.warn(&format!(
                     "WARNING: of the deposit addresses {all}, this run has only {start}; if you handed out others, pass them as --children"
                 ));
                 Some(start)
@@ -216,20 +244,28 @@ impl WalletLocation {
     }
 
     /// Refuses deposit addresses that a descriptor cannot express, and more than one run derives.
-    pub(super) fn check_children(&self) -> Result<(), Fail> {
+    ///
+    /// # Errors
+    /// The range is of either kind.
+    pub fn check_children(&self) -> Result<(), Error> {
         let Some(range) = &self.children else { return Ok(()) };
         if matches!(self.chain, Chain::Bitcoin(_)) && !range.suffix().is_empty() {
             let message =
                 format!("{range} does not vary in its last step, as a Bitcoin range must");
-            return Err(Fail::new(Exit::Usage, message).hint("pass the wallet's own `children`"));
+            return Err(
+                Error::new(ErrorKind::Usage, message).hint("pass the wallet's own `children`")
+            );
         }
         if !is_too_large(range) {
             return Ok(());
         }
 
         let start = range.take(MAX_DEPOSITS);
-        Err(Fail::new(Exit::Usage, format_args!("{range} has more than {MAX_DEPOSITS} addresses"))
-            .hint(format_args!("pass the addresses in use, such as {start}; run again for more")))
+        Err(Error::new(
+            ErrorKind::Usage,
+            format_args!("{range} has more than {MAX_DEPOSITS} addresses"),
+        )
+        .hint(format_args!("pass the addresses in use, such as {start}; run again for more")))
     }
 }
 
@@ -238,14 +274,14 @@ fn is_too_large(range: &ChildRange) -> bool {
     last.saturating_sub(first) >= MAX_DEPOSITS
 }
 
-fn unknown_wallet(versions: &[Document], name: &str) -> Fail {
-    let mut names = Vec::from_iter(versions.iter().flat_map(|it| it.wallets().keys()));
+fn unknown_wallet(versions: &[Document], name: &str) -> Error {
+    let mut names = Vec::from_iter(versions.iter().flat_map(|policy| policy.wallets().keys()));
     names.sort_unstable();
     names.dedup();
-    let names = Vec::from_iter(names.iter().map(|it| it.as_str())).join(", ");
+    let names = Vec::from_iter(names.iter().map(|id| id.as_str())).join(", ");
 
     let message = format!("the records have no wallet {}, only: [{names}]", printable(name));
-    Fail::invalid(message)
+    Error::invalid(message)
         .hint("pass one of these, add a newer .records file, or use --key, --chain and --path")
 }
 
@@ -270,12 +306,11 @@ mod tests {
         identity::IdentityKey,
         local::Committee,
     };
-    use quorate_policy::credential::CredentialKey;
 
     use super::*;
-    use crate::sample::{Sample, SamplePerson, SampleWallet};
+    use crate::Silent;
 
-    /// Returns a policy with one wallet, whose `path` line is replaced.
+    /// Returns a policy with one wallet, whose table ends with `lines`.
     fn policy(version: u64, wallet: &str, lines: &str) -> Document {
         policy_with_key(version, wallet, lines, [7; 32])
     }
@@ -286,27 +321,41 @@ mod tests {
     }
 
     fn policy_text(version: u64, wallet: &str, lines: &str, key_id: [u8; 32]) -> String {
-        let key =
-            |seed| ed25519_dalek::SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes();
-        let person = |id: &str, seed| SamplePerson {
-            id: id.to_owned(),
-            credentials: vec![("key".to_owned(), CredentialKey::Ed25519(key(seed)))],
-        };
-        let sample = Sample {
-            cluster: "c-1".to_owned(),
-            not_before_ms: 0,
-            loosen_delay: "24h".to_owned(),
-            unfreeze_delay: "0s".to_owned(),
-            quorum: 2,
-            exports: 0,
-            quota_holders: vec![1, 2, 3],
-            people: vec![person("alice", 1), person("bob", 2)],
-            initiator: key(3),
-            wallets: vec![SampleWallet::solana(wallet, key_id, ("payee", key(4)), (9, 5), "1s")],
-        };
-        let version = format!("version = {version}\nprev_hash = \"{}\"", "11".repeat(32));
-        let text = sample.render_with_machines(&[("backend".to_owned(), sample.initiator)]);
-        text.replace("version = 1", &version).replace("path = \"m\"", lines)
+        let [alice, bob, backend] = [1, 2, 3].map(|seed| {
+            hex::encode(ed25519_dalek::SigningKey::from_bytes(&[seed; 32]).verifying_key())
+        });
+        let prev_hash = "11".repeat(32);
+        let key_id = hex::encode(key_id);
+        format!(
+            r#"
+            schema = 3
+            policy_id = "treasury"
+            version = {version}
+            prev_hash = "{prev_hash}"
+            cluster_id = "c-1"
+            not_before = "1970-01-01T00:00:00Z"
+            ledger = {{ nodes = [1, 2, 3] }}
+            machine = [{{ id = "backend", key = "{backend}" }}]
+            person = [
+              {{ id = "alice", groups = ["treasury"], credential = [{{ id = "key", kind = "ed25519", key = "{alice}" }}] }},
+              {{ id = "bob", groups = ["treasury"], credential = [{{ id = "key", kind = "ed25519", key = "{bob}" }}] }},
+            ]
+
+            [governance]
+            tighten = {{ quorum = [{{ group = "treasury", min = 1 }}] }}
+            loosen = {{ quorum = [{{ group = "treasury", min = 2 }}], delay = "24h" }}
+            freeze = {{ any_of = ["treasury"] }}
+            unfreeze = {{ quorum = [{{ group = "treasury", min = 2 }}], delay = "0s" }}
+
+            [[wallet]]
+            id = "{wallet}"
+            key_id = "{key_id}"
+            chain = "solana:localnet"
+            kinds = ["transfer"]
+            max_fee = "1000000"
+            {lines}
+            "#
+        )
     }
 
     #[test]
@@ -335,7 +384,7 @@ mod tests {
             let text = format!(
                 "{}\n[[wallet]]\nid = '{name}'\nkey_id = '{}'\nchain = 'bitcoin:mainnet'\n\
                  kinds = ['transfer']\nmax_fee = '9000'\n{lines}\n",
-                policy_text(version, "hot", "", [7; 32]).replace("schema = 4", "schema = 3"),
+                policy_text(version, "hot", "", [7; 32]),
                 "08".repeat(32)
             );
             Document::parse(text.as_bytes()).expect("a valid policy")
@@ -370,7 +419,7 @@ mod tests {
 
         let mut wallet = WalletLocation::in_policy(&policy(2, "hot", ""), "hot").expect("it");
         wallet.attesters = Some([outsider].into());
-        assert_eq!(wallet.check_attesters(package).expect_err("forged").exit, Exit::Security);
+        assert_eq!(wallet.check_attesters(package).expect_err("forged").kind, ErrorKind::Forged);
         wallet.attesters = Some([outsider, member].into());
         assert!(wallet.check_attesters(package).is_ok());
     }
@@ -380,17 +429,17 @@ mod tests {
         let check = |key_id| {
             let versions = [policy_with_key(9, "hot", "", key_id), policy(2, "hot", "")];
             let (wallet, _) = WalletLocation::newest(&versions, "hot").expect("the wallet");
-            wallet.check_only_key(&versions, "hot").map_err(|fail| fail.exit)
+            wallet.check_only_key(&versions, "hot").map_err(|error| error.kind)
         };
-        assert_eq!(check([8; 32]), Err(Exit::Conflict));
+        assert_eq!(check([8; 32]), Err(ErrorKind::Conflict));
         assert_eq!(check([7; 32]), Ok(()));
     }
 
     #[test]
     fn two_policies_of_one_version_must_agree_on_the_wallet() {
         let versions = [policy(2, "hot", ""), policy(2, "hot", "path = \"m/5\"")];
-        let fail = WalletLocation::newest(&versions, "hot").expect_err("they differ");
-        assert_eq!(fail.exit, Exit::Conflict);
+        let error = WalletLocation::newest(&versions, "hot").expect_err("they differ");
+        assert_eq!(error.kind, ErrorKind::Conflict);
     }
 
     #[test]
@@ -399,7 +448,7 @@ mod tests {
         let select = |wanted: Option<&str>| {
             let wanted = wanted.map(|it| ChildRange::parse(it).expect("a range"));
             let wallet = wallet.clone().expect("the wallet");
-            let selected = wallet.select_children(Output::new(true, true), wanted);
+            let selected = wallet.select_children(&Silent, wanted);
             selected.ok()?.children.map(|it| it.to_string())
         };
         assert_eq!(select(None).as_deref(), Some("m/0/0-999"));

@@ -1,27 +1,27 @@
 //! Signs Solana transactions. Wallets import only seeds, and a threshold key has none.
 
-pub(super) mod balances;
+pub mod balances;
 mod message;
 mod sweep;
 
 use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use quorate_io::bounded::KEY_FILE;
 use serde_json::json;
 
-use super::{
-    directory::SecretDirectory,
-    key::RecoveredKey,
-    source::read_text,
-    wallet::{RecoveredWallet, WalletAccount},
+pub use self::sweep::{SweepRequest, sweep};
+use crate::{
+    Error, RecoveredKey, RecoveredWallet, WalletAccount, files::SecretDirectory, input::read_text,
 };
-use crate::{args::recover::BackupRecoverArgs, bounded, fail::Fail};
 
 /// A message with the accounts that will sign it.
-pub(super) struct UnsignedTransaction<'a> {
+#[derive(Debug)]
+pub struct UnsignedTransaction<'a> {
     /// The name of its output file.
-    pub(super) file: String,
-    pub(super) summary: String,
+    pub file: String,
+    /// What it does.
+    pub summary: String,
     message: Vec<u8>,
     /// One entry for each required signer; `None` for an account outside the wallet.
     signers: Vec<Option<&'a WalletAccount>>,
@@ -41,33 +41,25 @@ impl<'a> UnsignedTransaction<'a> {
     }
 }
 
-/// Builds the transactions that the command line asks for.
-pub(super) fn plan<'a>(
-    wallet: &'a RecoveredWallet,
-    args: &BackupRecoverArgs,
-) -> Result<Vec<UnsignedTransaction<'a>>, Fail> {
-    match (&args.solana.balances, &args.solana.message_file) {
-        (Some(balances), _) => sweep::plan(wallet, balances, &args.solana),
-        (None, Some(path)) => Ok(vec![read_message(wallet, path)?]),
-        (None, None) => Ok(Vec::new()),
-    }
-}
-
-fn read_message<'a>(
+/// Reads a message in base64, to sign it unread.
+///
+/// # Errors
+/// The file has no message, or none that the wallet signs.
+pub fn read_message<'a>(
     wallet: &'a RecoveredWallet,
     path: &Path,
-) -> Result<UnsignedTransaction<'a>, Fail> {
-    let text: String = read_text(path, bounded::KEY_FILE)?.split_whitespace().collect();
+) -> Result<UnsignedTransaction<'a>, Error> {
+    let text: String = read_text(path, KEY_FILE)?.split_whitespace().collect();
     let summary = format!("the message in {}, signed unread", path.display());
     let transaction = STANDARD.decode(text).ok().and_then(|message| {
         UnsignedTransaction::new(wallet, "transaction-1.json".to_owned(), summary, message)
     });
     let transaction = transaction.ok_or_else(|| {
-        Fail::invalid(format_args!("{} is not a Solana message in base64", path.display()))
+        Error::invalid(format_args!("{} is not a Solana message in base64", path.display()))
             .hint("pass a legacy or version 0 message, without the signatures of a transaction")
     })?;
     if transaction.signers.iter().all(Option::is_none) {
-        return Err(Fail::invalid(format_args!(
+        return Err(Error::invalid(format_args!(
             "no signer of the message in {} is an address of this wallet",
             path.display()
         ))
@@ -77,11 +69,11 @@ fn read_message<'a>(
 }
 
 /// Signs and writes the transactions, and returns the description of the files.
-pub(super) fn write(
+pub(crate) fn write(
     directory: &SecretDirectory,
     key: &RecoveredKey,
     transactions: &[UnsignedTransaction<'_>],
-) -> Result<&'static str, Fail> {
+) -> Result<&'static str, Error> {
     if transactions.is_empty() {
         return Ok(
             "No Solana wallet can import this key. To move the funds, run again with --balances, --to and --blockhash.",
@@ -90,7 +82,7 @@ pub(super) fn write(
 
     let mut listing = "file,signer,signature\n".to_owned();
     for UnsignedTransaction { file, message, signers, .. } in transactions {
-        let mut bytes = vec![u8::try_from(signers.len()).map_err(Fail::failed)?];
+        let mut bytes = vec![u8::try_from(signers.len()).map_err(Error::internal)?];
         for signer in signers {
             let Some(account) = signer else {
                 bytes.extend([0; 64]);

@@ -25,23 +25,19 @@ use super::{
     manifest,
 };
 use crate::{
-    bounded,
+    Error, ErrorKind,
     configuration::Configuration,
-    disk,
-    fail::{Exit, Fail},
+    files, open_log,
     payload::transfer_of,
-    receipt::{
-        Roster,
-        gather::{Sources, open_log},
-    },
+    receipt::{Roster, Sources, escape_line},
 };
 
 const FORMAT: &str = "quorate/incident-bundle/v1";
-const ABOUT: &str = "bundle.json";
+const METADATA: &str = "bundle.json";
 pub(crate) const RECEIPTS: &str = "receipts/";
 
 /// Maximum size of `bundle.json`, in bytes.
-const MAX_ABOUT: u64 = 64 * 1024 * 1024;
+const MAX_METADATA: u64 = 64 * 1024 * 1024;
 /// Maximum number of policy versions in a bundle.
 const MAX_POLICIES: usize = 1000;
 /// Maximum number of 500-request pages to scan.
@@ -49,26 +45,37 @@ const MAX_PAGES: usize = 400;
 
 /// Bundle metadata, stored as `bundle.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct About {
+pub struct BundleMetadata {
     format: String,
-    pub(crate) cluster_id: String,
-    /// The signer, followed by their credential in the policy.
-    pub(crate) person: String,
-    pub(crate) credential: String,
-    pub(crate) made_ms: u64,
-    pub(crate) since_ms: u64,
-    pub(crate) until_ms: Option<u64>,
-    pub(crate) entries: usize,
-    pub(crate) receipts: usize,
-    pub(crate) missing: Vec<String>,
+    pub(super) cluster_id: String,
+    /// The signer.
+    pub person: String,
+    /// The signer's credential in the policy.
+    pub credential: String,
+    /// The time at which it was made.
+    pub made_ms: u64,
+    /// The start of the period that it covers.
+    pub since_ms: u64,
+    /// The end of that period, if it is not `made_ms`.
+    pub until_ms: Option<u64>,
+    /// The number of audit log entries.
+    pub entries: usize,
+    /// The number of receipts.
+    pub receipts: usize,
+    /// Each item that could not be collected, with the cause.
+    pub missing: Vec<String>,
 }
 
-impl About {
-    pub(crate) fn new(
+impl BundleMetadata {
+    /// Describes a bundle that is still empty.
+    #[must_use]
+    pub fn new(
         roster: &Roster,
-        (person, credential): (String, String),
+        person: String,
+        credential: String,
         made_ms: u64,
-        (since_ms, until_ms): (u64, Option<u64>),
+        since_ms: u64,
+        until_ms: Option<u64>,
     ) -> Self {
         Self {
             format: FORMAT.to_owned(),
@@ -84,23 +91,56 @@ impl About {
         }
     }
 
-    pub(crate) fn read(bundle: &Path) -> Result<Self, Fail> {
-        let path = bundle.join(ABOUT);
-        let about = serde_json::from_slice::<Self>(&bounded::read(&path, MAX_ABOUT)?).ok();
-        about.filter(|about| about.format == FORMAT).ok_or_else(|| {
-            Fail::invalid(format_args!("{} is not in the format {FORMAT}", path.display()))
-                .hint("check the bundle with the build that made it, or a later one")
-        })
+    /// Names the signer and the credential, escaped for display.
+    #[must_use]
+    pub fn signer(&self) -> String {
+        escape_line(&format!("{} with {}", self.person, self.credential))
     }
+
+    /// Reads a bundle's `bundle.json`.
+    ///
+    /// # Errors
+    /// It is missing or in another format.
+    pub fn read(bundle: &Path) -> Result<Self, Error> {
+        let path = bundle.join(METADATA);
+        match serde_json::from_slice::<Self>(&files::read(&path, MAX_METADATA)?) {
+            Ok(metadata) if metadata.format == FORMAT => Ok(metadata),
+            _ => Err(Error::invalid(format_args!(
+                "{} is not in the format {FORMAT}",
+                path.display()
+            ))
+            .hint("check the bundle with the build that made it, or a later one")),
+        }
+    }
+}
+
+/// A bundle with its manifest, under its final name.
+#[derive(Debug)]
+pub struct FinishedBundle {
+    /// Its directory.
+    pub path: PathBuf,
+    /// The contents of its `bundle.json`.
+    pub metadata: BundleMetadata,
+    /// The SHA-256 hash of its manifest.
+    pub manifest_hash: [u8; 32],
+}
+
+/// A request of the bundle's period.
+struct ListedRequest {
+    id: RequestId,
+    /// Its line in `requests.jsonl`.
+    json: Value,
+    /// A transfer has none itself; its attempts do.
+    has_signature: bool,
 }
 
 /// A bundle being built. Dropping it removes its files.
 #[derive(Debug)]
-pub(crate) struct Bundle {
+pub struct Bundle {
     incident: PathBuf,
     dir: TempDir,
     _unfinished: Unfinished,
-    about: About,
+    metadata: BundleMetadata,
     roster: Roster,
     entries: entries::Writer,
     /// Logs that were read without error.
@@ -108,22 +148,23 @@ pub(crate) struct Bundle {
     configured: BTreeSet<String>,
 }
 
+#[expect(clippy::missing_errors_doc, reason = "every method fails only if it cannot write")]
 impl Bundle {
     /// Starts a bundle with the incident's files and the cluster file.
-    pub(crate) fn begin(
+    pub fn begin(
         incident: &Path,
         cluster: &Path,
         roster: Roster,
-        about: About,
-    ) -> Result<Self, Fail> {
+        metadata: BundleMetadata,
+    ) -> Result<Self, Error> {
         let dir = tempfile::Builder::new().prefix(".bundle").tempdir_in(incident);
-        let dir = dir.map_err(|e| Fail::write(incident, &e))?;
+        let dir = dir.map_err(|e| Error::write(incident, &e))?;
         let mut bundle = Self {
             incident: incident.to_owned(),
             entries: entries::Writer::new(dir.path(), roster.nodes().count().saturating_add(1))?,
             _unfinished: Unfinished::new(dir.path()),
             dir,
-            about,
+            metadata,
             roster,
             logs: Vec::new(),
             configured: BTreeSet::new(),
@@ -134,42 +175,48 @@ impl Bundle {
             (TASKS, incident.join(TASKS)),
             ("cluster.toml", cluster.to_owned()),
         ] {
-            match bounded::read(&from, MAX_FILE) {
+            match files::read(&from, MAX_FILE) {
                 Ok(bytes) => bundle.put(name, &bytes)?,
-                Err(fail) => bundle.miss(name, fail),
+                Err(error) => bundle.note_missing(name, error),
             }
         }
         Ok(bundle)
     }
 
-    pub(crate) fn miss(&mut self, what: impl Display, why: impl Display) {
-        self.about.missing.push(format!("{what}: {why}"));
+    /// Records an item that could not be collected.
+    pub fn note_missing(&mut self, what: impl Display, why: impl Display) {
+        self.metadata.missing.push(format!("{what}: {why}"));
     }
 
-    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fail> {
+    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
         let path = self.dir.path().join(name);
         if let Some(folder) = path.parent() {
-            std::fs::create_dir_all(folder).map_err(|e| Fail::write(folder, &e))?;
+            std::fs::create_dir_all(folder).map_err(|e| Error::write(folder, &e))?;
         }
-        disk::write_new(&path, bytes)
+        files::write_new(&path, bytes)
     }
 
-    pub(crate) fn put_json(&mut self, name: &str, answer: Result<Value, Fail>) -> Result<(), Fail> {
+    /// Adds a JSON file, or records why it is missing.
+    pub fn put_json(
+        &mut self,
+        name: &str,
+        answer: Result<Value, impl Display>,
+    ) -> Result<(), Error> {
         match answer {
             Ok(value) => self.put(name, format!("{value:#}\n").as_bytes()),
-            Err(fail) => {
-                self.miss(name, fail);
+            Err(error) => {
+                self.note_missing(name, error);
                 Ok(())
             }
         }
     }
 
     /// Adds a configuration and the audit log that it names.
-    pub(crate) fn add_configuration(&mut self, path: &Path, number: usize) -> Result<(), Fail> {
+    pub fn add_configuration(&mut self, path: &Path, number: usize) -> Result<(), Error> {
         let configuration = match Configuration::read(path) {
             Ok(configuration) => configuration,
-            Err(fail) => {
-                self.miss("a configuration", fail);
+            Err(error) => {
+                self.note_missing("a configuration", error);
                 return Ok(());
             }
         };
@@ -181,27 +228,25 @@ impl Bundle {
     }
 
     /// Adds a log's entries for the period, and its latest checkpoint.
-    pub(crate) fn add_log(&mut self, dir: &Path) -> Result<(), Fail> {
+    pub fn add_log(&mut self, dir: &Path) -> Result<(), Error> {
         let log = match open_log(dir) {
             Ok(log) => log,
-            Err(fail) => {
-                self.miss("a log", fail);
+            Err(error) => {
+                self.note_missing("a log", error);
                 return Ok(());
             }
         };
         let origin = log.origin();
         if origin.cluster() != self.roster.id {
-            self.miss(dir.display(), "it is the log of another cluster");
+            self.note_missing(dir.display(), "it is the log of another cluster");
             return Ok(());
         }
 
         // Include every differing copy, because one may have been rewritten.
         let root = log.checkpoint().root();
-        if self
-            .logs
-            .iter()
-            .any(|known| (known.checkpoint().root(), known.range()) == (root, log.range()))
-        {
+        let is_same =
+            |known: &Reader| known.checkpoint().root() == root && known.range() == log.range();
+        if self.logs.iter().any(is_same) {
             return Ok(());
         }
 
@@ -212,23 +257,25 @@ impl Bundle {
         }
 
         let mut query = Query::default();
-        (query.since_ms, query.until_ms) = (Some(self.about.since_ms), self.about.until_ms);
+        query.since_ms = Some(self.metadata.since_ms);
+        query.until_ms = self.metadata.until_ms;
         for record in log.search(query) {
             let proved = record.and_then(|record| Ok((log.prove(record.index)?, record)));
             let rest = || format!("the rest of {}", dir.display());
             let (proof, record) = match proved {
                 Ok(both) => both,
                 Err(error) => {
-                    self.miss(rest(), error);
+                    self.note_missing(rest(), error);
                     return Ok(());
                 }
             };
             if !self.entries.add(origin, &record, &proof)? {
-                let (capacity, from) = (self.entries.capacity, format_utc(record.entry.at_ms));
+                let capacity = self.entries.capacity;
+                let from = format_utc(record.entry.at_ms);
                 let why = format!(
                     "a bundle holds at most {capacity} entries in {MAX_LOGS} logs per service; create another bundle with this log, starting at {from}"
                 );
-                self.miss(rest(), why);
+                self.note_missing(rest(), why);
                 break;
             }
         }
@@ -238,26 +285,26 @@ impl Bundle {
     }
 
     /// Adds the checkpoints and cosignatures that the coordinator has collected.
-    pub(crate) async fn add_checkpoints(&mut self, client: &Client) -> Result<(), Fail> {
+    pub async fn add_checkpoints(&mut self, client: &Client) -> Result<(), Error> {
         let listed = client.logs().await.map(|list| {
             let logs = list.logs.iter().map(|log| {
-                let witnesses = log.witnesses.iter().map(|one| {
-                    json!({"node": one.node, "size": one.size, "cosignature": one.cosignature, "refusal": one.refusal().as_str_name()})
+                let witnesses = log.witnesses.iter().map(|witness| {
+                    json!({"node": witness.node, "size": witness.size, "cosignature": witness.cosignature, "refusal": witness.refusal().as_str_name()})
                 });
                 json!({"log": log.origin, "size": log.size, "checkpoint": log.checkpoint, "witnesses": Vec::from_iter(witnesses)})
             });
             json!({"logs": Vec::from_iter(logs)})
         });
-        self.put_json("checkpoints/cosigned.json", listed.map_err(Fail::from))
+        self.put_json("checkpoints/cosigned.json", listed)
     }
 
     /// Adds the pending policy, the active one, and earlier ones back to the version active at the
     /// start of the period.
-    pub(crate) async fn add_policies(&mut self, client: &Client) -> Result<(), Fail> {
+    pub async fn add_policies(&mut self, client: &Client) -> Result<(), Error> {
         let state = match client.cluster_info().await {
             Ok(info) => info.policy.unwrap_or_default(),
             Err(error) => {
-                self.miss("the policies", error);
+                self.note_missing("the policies", error);
                 return Ok(());
             }
         };
@@ -265,7 +312,7 @@ impl Bundle {
         let versions = (1..=state.version.max(state.pending_version)).rev();
         for (version, taken) in versions.zip(0..) {
             if taken == MAX_POLICIES {
-                self.miss(
+                self.note_missing(
                     format_args!("policies up to version {version}"),
                     format_args!("a bundle holds at most {MAX_POLICIES}"),
                 );
@@ -275,16 +322,16 @@ impl Bundle {
             let info = match client.policy(version).await {
                 Ok(info) => info,
                 Err(error) => {
-                    self.miss(format_args!("policies up to version {version}"), error);
+                    self.note_missing(format_args!("policies up to version {version}"), error);
                     break;
                 }
             };
 
             self.put(&format!("policies/{version}.toml"), &info.document)?;
             let consents = Vec::from_iter(info.signatures.iter().map(hex::encode));
-            let about = json!({"hash": hex::encode(&info.hash), "effective_ms": info.effective_ms, "statements": consents});
-            self.put_json(&format!("policies/{version}.json"), Ok(about))?;
-            if version <= state.version && info.effective_ms <= self.about.since_ms {
+            let metadata = json!({"hash": hex::encode(&info.hash), "effective_ms": info.effective_ms, "statements": consents});
+            self.put(&format!("policies/{version}.json"), format!("{metadata:#}\n").as_bytes())?;
+            if version <= state.version && info.effective_ms <= self.metadata.since_ms {
                 break;
             }
         }
@@ -293,19 +340,21 @@ impl Bundle {
 
     /// Adds the newest `most` requests that were open during the period, each with its log entries
     /// and receipt.
-    pub(crate) async fn add_requests(
+    pub async fn add_requests(
         &mut self,
         client: &Client,
-        (most, patience): (usize, Duration),
-        shown: fn(&Status) -> Value,
-    ) -> Result<(), Fail> {
+        most: usize,
+        patience: Duration,
+        to_json: fn(&Status) -> Value,
+    ) -> Result<(), Error> {
         let begun = Instant::now();
-        let requests = self.requests(client, most, shown).await;
-        let lines: String = requests.iter().map(|(_, line)| format!("{line}\n")).collect();
+        let requests = self.requests(client, most, to_json).await;
+        let lines: String = requests.iter().map(|request| format!("{}\n", request.json)).collect();
         self.put("requests.jsonl", lines.as_bytes())?;
 
-        let (trust, mut silent) = (self.roster.trust(), BTreeSet::new());
-        for ((id, is_signed), _) in requests {
+        let trust = self.roster.trust();
+        let mut silent = BTreeSet::new();
+        for ListedRequest { id, has_signature, .. } in requests {
             // An unresponsive node costs ten seconds per request.
             let answer = if begun.elapsed() < patience {
                 client.prove_request(id).await.map_err(|e| e.to_string())
@@ -315,7 +364,7 @@ impl Bundle {
             let answer = match answer {
                 Ok(answer) => answer,
                 Err(error) => {
-                    self.miss(
+                    self.note_missing(
                         format_args!("entries and receipts of request {id} and all older ones"),
                         error,
                     );
@@ -328,21 +377,23 @@ impl Bundle {
                 self.add_proofs(id, log, &trust)?;
             }
 
-            if is_signed {
+            if has_signature {
                 let sources = Sources { client, logs: &self.logs, archives: &[] };
                 match sources.receipt(id, &answer).await {
                     Ok((receipt, _)) => {
                         self.put(&format!("{RECEIPTS}{id}.json"), &receipt.to_bytes()?)?;
-                        self.about.receipts = self.about.receipts.saturating_add(1);
+                        self.metadata.receipts = self.metadata.receipts.saturating_add(1);
                     }
-                    Err(fail) => self.miss(format_args!("the receipt of request {id}"), fail),
+                    Err(error) => {
+                        self.note_missing(format_args!("the receipt of request {id}"), error);
+                    }
                 }
             }
         }
 
         for node in silent {
             if !u16::try_from(node).is_ok_and(|node| self.has_log(Party::Node(node))) {
-                self.miss(
+                self.note_missing(
                     format_args!("entries of node-{node} about requests"),
                     "the node did not respond",
                 );
@@ -358,25 +409,26 @@ impl Bundle {
         id: RequestId,
         log: &v1::LogProofs,
         trust: &Trust,
-    ) -> Result<(), Fail> {
+    ) -> Result<(), Error> {
         let party = match u16::try_from(log.node) {
             Ok(0) => Party::Coordinator,
             node => Party::Node(node.unwrap_or(u16::MAX)),
         };
 
-        let mut lost = log.left_out > 0;
+        let mut is_incomplete = log.left_out > 0;
         for text in &log.proofs {
-            let proof = text.parse::<Proof>().ok();
-            lost |= match proof.and_then(|proof| Some((proof.verify(trust).ok()?, proof))) {
-                Some((proven, proof)) if proven.origin.party() == party => {
-                    !self.entries.add(&proven.origin, &proven.record, &proof)?
-                }
-                _ => true,
-            };
+            if let Ok(proof) = text.parse::<Proof>()
+                && let Ok(proven) = proof.verify(trust)
+                && proven.origin.party() == party
+                && self.entries.add(&proven.origin, &proven.record, &proof)?
+            {
+                continue;
+            }
+            is_incomplete = true;
         }
 
-        if lost {
-            self.miss(
+        if is_incomplete {
+            self.note_missing(
                 format_args!("some entries of {party} about request {id}"),
                 "the entry limit was reached, or their proofs do not verify",
             );
@@ -384,26 +436,27 @@ impl Bundle {
         Ok(())
     }
 
-    /// Lists the requests of the period, each with whether it has a signature. The query starts
-    /// earlier, because it filters by submission time and a request may be signed much later.
+    /// Lists the requests of the period. The query starts earlier, because it
+    /// filters by submission time and a request may be signed much later.
     async fn requests(
         &mut self,
         client: &Client,
         most: usize,
-        shown: fn(&Status) -> Value,
-    ) -> Vec<((RequestId, bool), Value)> {
-        let mut seen = BTreeSet::new();
-        let (since_ms, mut query, mut found) =
-            (self.about.since_ms, list::Query::default(), Vec::new());
+        to_json: fn(&Status) -> Value,
+    ) -> Vec<ListedRequest> {
+        let since_ms = self.metadata.since_ms;
+        let mut query = list::Query::default();
         query.from_ms = since_ms.saturating_sub(MAX_LIFETIME_MS);
-        query.until_ms = self.about.until_ms.unwrap_or(0);
+        query.until_ms = self.metadata.until_ms.unwrap_or(0);
         query.limit = 500;
 
+        let mut found = Vec::new();
+        let mut seen_attempts = BTreeSet::new();
         for _ in 0..MAX_PAGES {
             let page = match client.list_page(&query).await {
                 Ok(page) => page,
                 Err(error) => {
-                    self.miss("all or part of the request list", error);
+                    self.note_missing("all or part of the request list", error);
                     return found;
                 }
             };
@@ -414,19 +467,24 @@ impl Bundle {
                 if found.len() >= most {
                     let what =
                         format!("requests submitted up to {}", format_utc(status.created_ms));
-                    self.miss(what, format_args!("--limit is {most}"));
+                    self.note_missing(what, format_args!("--limit is {most}"));
                     return found;
                 }
 
                 let transfer = transfer_of(status);
-                let is_signed = status.state == State::Released && transfer.is_none();
-                found.push(((status.id, is_signed), shown(status)));
+                let has_signature = status.state == State::Released && transfer.is_none();
+                found.push(ListedRequest { id: status.id, json: to_json(status), has_signature });
                 if transfer == Some(status.id) {
                     for attempt in self.attempts(client, status.id).await {
-                        let entry =
-                            ((attempt.id, attempt.state == State::Released), shown(&attempt));
                         // The transfers of a batch share their attempts.
-                        found.extend(seen.insert(attempt.id).then_some(entry));
+                        if seen_attempts.insert(attempt.id) {
+                            let has_signature = attempt.state == State::Released;
+                            found.push(ListedRequest {
+                                id: attempt.id,
+                                json: to_json(&attempt),
+                                has_signature,
+                            });
+                        }
                     }
                 }
             }
@@ -437,7 +495,10 @@ impl Bundle {
             query.page = page.next;
         }
 
-        self.miss("older requests", format_args!("the scan stopped after {MAX_PAGES} pages"));
+        self.note_missing(
+            "older requests",
+            format_args!("the scan stopped after {MAX_PAGES} pages"),
+        );
         found
     }
 
@@ -451,7 +512,7 @@ impl Bundle {
             Ok::<_, quorate_client::Error>(())
         };
         if let Err(error) = fetch.await {
-            self.miss(format_args!("attempts of transfer {id}"), error);
+            self.note_missing(format_args!("attempts of transfer {id}"), error);
         }
         all
     }
@@ -464,12 +525,16 @@ impl Bundle {
     fn note_archive_gaps(&mut self) {
         let mut gaps = Vec::new();
         for log in &self.logs {
-            let (origin, range) = (log.origin(), log.range());
+            let origin = log.origin();
+            let range = log.range();
             let lacks = |index: u64| {
-                !self.logs.iter().any(|it| it.origin() == origin && it.range().contains(&index))
+                !self
+                    .logs
+                    .iter()
+                    .any(|other| other.origin() == origin && other.range().contains(&index))
             };
             let begins_in_period =
-                log.archived_before_ms().is_ok_and(|ms| ms >= Some(self.about.since_ms));
+                log.archived_before_ms().is_ok_and(|ms| ms >= Some(self.metadata.since_ms));
             if begins_in_period && lacks(range.start.saturating_sub(1)) {
                 gaps.push(format!("the entries of {origin} before {}", range.start));
             }
@@ -478,20 +543,17 @@ impl Bundle {
             }
         }
         for gap in gaps {
-            self.miss(gap, "pass the archive or log that holds them with --log");
+            self.note_missing(gap, "pass the archive or log that holds them with --log");
         }
     }
 
     /// Writes the manifest, signs it if a key is given, and renames the directory to the next free
-    /// bundle number. Also returns the manifest's hash.
-    pub(crate) fn finish(
-        mut self,
-        key: Option<&SigningKey>,
-    ) -> Result<(PathBuf, About, [u8; 32]), Fail> {
+    /// bundle number.
+    pub fn finish(mut self, key: Option<&SigningKey>) -> Result<FinishedBundle, Error> {
         let nodes = self.roster.nodes().map(|(node, _)| Party::Node(node));
         for party in Vec::from_iter(nodes.chain([Party::Coordinator])) {
             if !self.has_log(party) {
-                self.miss(
+                self.note_missing(
                     format_args!(
                         "the log of {party}, except for entries about the coordinator's requests"
                     ),
@@ -499,29 +561,35 @@ impl Bundle {
                 );
             }
             if !self.configured.contains(&party.to_string()) {
-                self.miss(format_args!("the configuration of {party}"), "pass it with --config");
+                self.note_missing(
+                    format_args!("the configuration of {party}"),
+                    "pass it with --config",
+                );
             }
         }
 
         self.note_archive_gaps();
-        self.about.entries = self.entries.count();
-        let about = serde_json::to_value(&self.about).map_err(Fail::failed)?;
-        self.put_json(ABOUT, Ok(about))?;
+        self.metadata.entries = self.entries.count();
+        let metadata = serde_json::to_value(&self.metadata).map_err(Error::internal)?;
+        self.put(METADATA, format!("{metadata:#}\n").as_bytes())?;
         self.entries.finish()?;
-        let hash = manifest::write(self.dir.path(), key)?;
+        let manifest_hash = manifest::write(self.dir.path(), key)?;
 
         let mut names = (1..=u16::MAX).map(|number| self.incident.join(format!("bundle-{number}")));
         let free = names.find(|path| path.symlink_metadata().is_err());
         let path = free.ok_or_else(|| {
-            Fail::new(Exit::Conflict, "the incident has reached the maximum number of bundles")
+            Error::new(
+                ErrorKind::Conflict,
+                "the incident has reached the maximum number of bundles",
+            )
         })?;
 
         // If another process has created this bundle meanwhile, the directory is not empty and the
         // rename fails.
         let _whole = interrupt::defer()?;
         let moved = std::fs::rename(self.dir.path(), &path).and_then(|()| sync_folder_of(&path));
-        moved.map_err(|e| Fail::write(&path, &e))?;
-        Ok((path, self.about, hash))
+        moved.map_err(|e| Error::write(&path, &e))?;
+        Ok(FinishedBundle { path, metadata: self.metadata, manifest_hash })
     }
 }
 
@@ -537,9 +605,9 @@ mod tests {
             "/../../tests/vectors/receipts/cluster.toml"
         ));
         let roster = Roster::read(cluster).expect("a cluster file");
-        let about = About::new(&roster, Default::default(), 0, (0, None));
-        let mut bundle = Bundle::begin(dir, cluster, roster, about).expect("begun");
-        bundle.about.missing.clear();
+        let metadata = BundleMetadata::new(&roster, String::new(), String::new(), 0, 0, None);
+        let mut bundle = Bundle::begin(dir, cluster, roster, metadata).expect("begun");
+        bundle.metadata.missing.clear();
         bundle
     }
 
@@ -566,19 +634,19 @@ mod tests {
         bundle.add_log(&log(&bundle, 2, 100..112)).expect("taken");
         bundle.add_log(&log(&bundle, 3, 200..203)).expect("taken");
         assert_eq!(bundle.entries.count(), MAX_LOGS + 10 + 3);
-        assert_eq!(bundle.about.missing.len(), 2, "{:?}", bundle.about.missing);
+        assert_eq!(bundle.metadata.missing.len(), 2, "{:?}", bundle.metadata.missing);
     }
 
     #[test]
     fn a_damaged_log_does_not_displace_its_copy() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut bundle = begin(dir.path());
-        bundle.about.until_ms = Some(3);
+        bundle.metadata.until_ms = Some(3);
         let log = log(&bundle, 1, 0..300);
         let (tile, aside) = (log.join("tile/entries/000"), dir.path().join("aside"));
         std::fs::rename(&tile, &aside).expect("moved");
         bundle.add_log(&log).expect("noted");
-        assert!(bundle.about.missing.concat().starts_with("the rest of"));
+        assert!(bundle.metadata.missing.concat().starts_with("the rest of"));
         std::fs::rename(&aside, &tile).expect("moved");
         bundle.add_log(&log).expect("taken");
         assert_eq!(bundle.entries.count(), 3);

@@ -11,7 +11,7 @@ use quorate_audit::{AuditEntry, IndexedEntry, Origin, Party, Proof, Trust};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::{bounded, fail::Fail};
+use crate::{Error, files};
 
 pub(super) const FOLDER: &str = "logs";
 
@@ -34,32 +34,41 @@ struct Line {
 
 /// An entry read from a bundle or log.
 #[derive(Clone, Debug)]
-pub(crate) struct Found {
-    pub(crate) origin: Origin,
-    pub(crate) index: u64,
-    pub(crate) entry: AuditEntry,
+pub struct CollectedEntry {
+    /// The log that it claims to be from.
+    pub origin: Origin,
+    /// Its position in that log.
+    pub index: u64,
+    /// The entry.
+    pub entry: AuditEntry,
     /// Whether a log of the trusted cluster provably contains the entry.
-    pub(crate) is_proven: bool,
+    pub is_proven: bool,
 }
 
 /// Index and hash. Two different entries with one index are both kept, as evidence of a fork.
 type EntryKey = (u64, [u8; 32]);
+
+#[derive(Debug)]
+struct LogFile {
+    file: BufWriter<File>,
+    written: BTreeSet<EntryKey>,
+}
 
 /// Writes each entry once. Every service has an equal share of the entry limit, so none can crowd
 /// out the others.
 #[derive(Debug)]
 pub(super) struct Writer {
     dir: PathBuf,
-    logs: BTreeMap<Origin, (BufWriter<File>, BTreeSet<EntryKey>)>,
+    logs: BTreeMap<Origin, LogFile>,
     taken: BTreeMap<Party, usize>,
     /// Maximum number of entries per service.
     pub(super) capacity: usize,
 }
 
 impl Writer {
-    pub(super) fn new(bundle: &Path, parties: usize) -> Result<Self, Fail> {
+    pub(super) fn new(bundle: &Path, parties: usize) -> Result<Self, Error> {
         let dir = bundle.join(FOLDER);
-        std::fs::create_dir(&dir).map_err(|e| Fail::write(&dir, &e))?;
+        std::fs::create_dir(&dir).map_err(|e| Error::write(&dir, &e))?;
         Ok(Self {
             dir,
             logs: BTreeMap::new(),
@@ -78,25 +87,25 @@ impl Writer {
         origin: &Origin,
         record: &IndexedEntry,
         proof: &Proof,
-    ) -> Result<bool, Fail> {
-        let place = (record.index, Sha256::digest(&record.bytes).into());
+    ) -> Result<bool, Error> {
+        let key = (record.index, Sha256::digest(&record.bytes).into());
         let taken = self.taken.entry(origin.party()).or_default();
         let of_party = self.logs.keys().filter(|log| log.party() == origin.party());
         match self.logs.get(origin) {
-            Some((_, places)) if places.contains(&place) => return Ok(true),
+            Some(log) if log.written.contains(&key) => return Ok(true),
             None if of_party.count() >= MAX_LOGS => return Ok(false),
             _ if *taken >= self.capacity => return Ok(false),
             _ => {}
         }
 
         let path = self.dir.join(format!("{}-{}.jsonl", origin.party(), hex::encode(origin.id())));
-        let failed = |e: std::io::Error| Fail::write(&path, &e);
-        let (file, places) = match self.logs.entry(origin.clone()) {
+        let failed = |e: std::io::Error| Error::write(&path, &e);
+        let LogFile { file, written } = match self.logs.entry(origin.clone()) {
             btree_map::Entry::Occupied(known) => known.into_mut(),
-            btree_map::Entry::Vacant(new) => new.insert((
-                BufWriter::new(File::create_new(&path).map_err(failed)?),
-                BTreeSet::new(),
-            )),
+            btree_map::Entry::Vacant(new) => new.insert(LogFile {
+                file: BufWriter::new(File::create_new(&path).map_err(failed)?),
+                written: BTreeSet::new(),
+            }),
         };
 
         let line = Line {
@@ -105,19 +114,19 @@ impl Writer {
             entry: String::from_utf8_lossy(&record.bytes).into_owned(),
             proof: proof.to_string(),
         };
-        let line = serde_json::to_string(&line).map_err(Fail::failed)?;
+        let line = serde_json::to_string(&line).map_err(Error::internal)?;
         writeln!(file, "{line}").map_err(failed)?;
 
-        places.insert(place);
+        written.insert(key);
         *taken = taken.saturating_add(1);
         Ok(true)
     }
 
     /// Flushes and syncs all files.
-    pub(super) fn finish(self) -> Result<(), Fail> {
-        for (mut file, _) in self.logs.into_values() {
+    pub(super) fn finish(self) -> Result<(), Error> {
+        for LogFile { mut file, .. } in self.logs.into_values() {
             let written = file.flush().and_then(|()| file.get_ref().sync_all());
-            written.map_err(|e| Fail::write(&self.dir, &e))?;
+            written.map_err(|e| Error::write(&self.dir, &e))?;
         }
         Ok(())
     }
@@ -125,20 +134,23 @@ impl Writer {
 
 /// Passes every entry of a bundle to `take`. Entries with an invalid proof are evidence too, and
 /// are marked as unproven.
-pub(crate) fn read(
+///
+/// # Errors
+/// A file is malformed, or `take` fails.
+pub fn read(
     bundle: &Path,
     trust: &Trust,
-    mut take: impl FnMut(Found) -> Result<(), Fail>,
-) -> Result<(), Fail> {
+    mut take: impl FnMut(CollectedEntry) -> Result<(), Error>,
+) -> Result<(), Error> {
     let dir = bundle.join(FOLDER);
-    for file in dir.read_dir().map_err(|e| Fail::read(&dir, &e))? {
-        let path = file.map_err(|e| Fail::read(&dir, &e))?.path();
-        for (text, number) in bounded::lines(&path, MAX_LINE)?.zip(1_u64..) {
-            let wrong = |why: &dyn std::fmt::Display| {
-                Fail::invalid(format_args!("{}, line {number}: {why}", path.display()))
+    for file in dir.read_dir().map_err(|e| Error::read(&dir, &e))? {
+        let path = file.map_err(|e| Error::read(&dir, &e))?.path();
+        for (text, number) in files::lines(&path, MAX_LINE)?.zip(1_u64..) {
+            let invalid = |why: &dyn std::fmt::Display| {
+                Error::invalid(format_args!("{}, line {number}: {why}", path.display()))
             };
-            let line: Line = serde_json::from_str(&text?).map_err(|e| wrong(&e))?;
-            let origin = line.log.parse::<Origin>().map_err(|e| wrong(&e))?;
+            let line: Line = serde_json::from_str(&text?).map_err(|e| invalid(&e))?;
+            let origin = line.log.parse::<Origin>().map_err(|e| invalid(&e))?;
 
             let proven = line.proof.parse::<Proof>().ok();
             let proven = proven.and_then(|proof| proof.verify(trust).ok());
@@ -147,10 +159,10 @@ pub(crate) fn read(
                 proven.origin == origin && index == line.index && bytes == line.entry.as_bytes()
             });
 
-            take(Found {
+            take(CollectedEntry {
                 origin,
                 index: line.index,
-                entry: AuditEntry::parse(line.entry.as_bytes()).map_err(|e| wrong(&e))?,
+                entry: AuditEntry::parse(line.entry.as_bytes()).map_err(|e| invalid(&e))?,
                 is_proven,
             })?;
         }

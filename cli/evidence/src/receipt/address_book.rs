@@ -7,7 +7,6 @@ mod gather;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_client::admin::Wallet;
 use quorate_policy::{
     context::SummaryVersion,
     document::{
@@ -57,12 +56,15 @@ struct SignedAddition {
 
 /// An addition that its list's quorum has signed.
 #[derive(Clone, Debug)]
-pub(crate) struct VerifiedAddition {
-    pub(crate) id: RecordId,
+pub struct VerifiedAddition {
+    /// The record's ID.
+    pub id: RecordId,
     /// The addition, with only the entries that cover the payment.
-    pub(crate) addition: Addition,
-    pub(crate) signers: BTreeSet<PersonId>,
-    pub(crate) policy_version: u64,
+    pub addition: Addition,
+    /// The people who signed it.
+    pub signers: BTreeSet<PersonId>,
+    /// The policy version under which they signed.
+    pub policy_version: u64,
 }
 
 /// The facts about a payment that its additions must fit.
@@ -77,18 +79,19 @@ impl ListPayment {
     /// Uses only the lists of the rules that a threshold of nodes applied. Other lists may have
     /// gained the recipient since.
     pub(super) fn new(
-        (ballot, wallet): (&ApprovalContext, &Wallet),
+        context: &ApprovalContext,
         roster: &Roster,
         attestations: &[Attestation],
         version: SummaryVersion,
     ) -> Self {
         let applies = |rule: &Rule| {
-            roster.is_quorum(attestations.iter().filter(|one| one.names_rule(rule.id.as_str())))
+            let naming = attestations.iter().filter(|node| node.names_rule(rule.id.as_str()));
+            roster.is_quorum(naming.count())
         };
-        let request = (&ballot.request.signed, version);
-        let times = || attestations.iter().map(|one| one.logged.entry.at_ms);
+        let request = (&context.request.signed, version);
+        let times = || attestations.iter().map(|node| node.logged.entry.at_ms);
         Self {
-            destinations: list_destinations(&ballot.document, wallet, request, applies),
+            destinations: list_destinations(&context.document, &context.wallet, request, applies),
             first_ms: times().min().unwrap_or_default(),
             last_ms: times().max().unwrap_or_default(),
         }
@@ -101,7 +104,7 @@ fn invalid(why: impl std::fmt::Display) -> VerifyError {
 
 fn parse_addition(text: &str) -> Result<(RecordId, Addition), VerifyError> {
     match AddressRecord::parse(text.as_bytes()).map_err(invalid)? {
-        AddressRecord::Addition(it) => Ok((RecordId::of_text(text.as_bytes()), it)),
+        AddressRecord::Addition(addition) => Ok((RecordId::of_text(text.as_bytes()), addition)),
         AddressRecord::Removal(_) => Err(invalid("a removal is listed as an addition")),
     }
 }
@@ -113,30 +116,34 @@ impl AddressRecords {
         policy: &str,
         payment: &ListPayment,
     ) -> Result<Vec<VerifiedAddition>, VerifyError> {
-        let entries: usize = self.additions.iter().map(|it| it.entries.len().max(1)).sum();
-        VerifyError::unless(
-            (1..=MAX_ENTRIES).contains(&entries)
-                && self.earlier_policies.len() <= MAX_EARLIER_POLICIES,
-            FIELD,
-            format_args!(
+        let entries: usize = self.additions.iter().map(|signed| signed.entries.len().max(1)).sum();
+        if !(1..=MAX_ENTRIES).contains(&entries)
+            || self.earlier_policies.len() > MAX_EARLIER_POLICIES
+        {
+            return Err(invalid(format_args!(
                 "it must have 1 to {MAX_ENTRIES} entries and at most {MAX_EARLIER_POLICIES} earlier policies"
-            ),
-        )?;
+            )));
+        }
 
         let mut by_policy = BTreeMap::<[u8; 32], BTreeMap<_, _>>::new();
         for signed in &self.additions {
             let (id, addition) = parse_addition(&signed.text)?;
             let same_policy = by_policy.entry(*addition.policy.as_bytes()).or_default();
             let is_new = same_policy.insert(id, (signed, addition)).is_none();
-            VerifyError::unless(is_new, FIELD, "an addition appears twice")?;
+            if !is_new {
+                return Err(invalid("an addition appears twice"));
+            }
         }
 
-        let (mut text, mut earlier) = (policy.to_owned(), self.earlier_policies.iter());
-        let (mut hash, mut verified) = (PolicyHash::of(text.as_bytes()), Vec::new());
+        // Walk back from the receipt's policy until every addition has met the version it names.
+        let mut text = policy.to_owned();
+        let mut hash = PolicyHash::of(text.as_bytes());
+        let mut earlier = self.earlier_policies.iter();
+        let mut verified = Vec::new();
         loop {
             let document = Document::parse(text.as_bytes()).map_err(invalid)?;
             for (id, (signed, addition)) in by_policy.remove(hash.as_bytes()).unwrap_or_default() {
-                let checked = signed.verify((id, addition), (&document, &hash), payment);
+                let checked = signed.verify(id, addition, &document, &hash, payment);
                 verified
                     .push(checked.map_err(|why| invalid(format_args!("addition {id}: {why}")))?);
             }
@@ -152,11 +159,9 @@ impl AddressRecords {
 
             text = delta.apply(&text).ok_or_else(|| invalid("an earlier policy is malformed"))?;
             hash = PolicyHash::of(text.as_bytes());
-            VerifyError::unless(
-                document.prev_hash() == Some(&hash),
-                FIELD,
-                "an earlier policy is not the one that its successor names",
-            )?;
+            if document.prev_hash() != Some(&hash) {
+                return Err(invalid("an earlier policy is not the one that its successor names"));
+            }
         }
     }
 }
@@ -164,33 +169,39 @@ impl AddressRecords {
 impl SignedAddition {
     fn verify(
         &self,
-        (id, addition): (RecordId, Addition),
-        (document, hash): (&Document, &PolicyHash),
+        id: RecordId,
+        addition: Addition,
+        document: &Document,
+        hash: &PolicyHash,
         payment: &ListPayment,
     ) -> Result<VerifiedAddition, String> {
         if self.entries.is_empty() || !self.entries.is_sorted_by(|one, next| one < next) {
             return Err("it must name its entries once each, in ascending order".to_owned());
         }
+
         let list = &addition.header.list;
-        let used = self.entries.iter().map(|position| {
-            let entry = addition.entries.get(*position);
-            let covers = |entry: &AddressListEntry| {
-                payment.destinations.iter().any(|it| it.is_covered_by(list, entry))
-            };
-            entry
-                .filter(|entry| covers(entry))
-                .cloned()
-                .ok_or_else(|| format!("entry {position} is not for a recipient of this payment"))
-        });
+        let covers_payment = |entry: &AddressListEntry| {
+            payment.destinations.iter().any(|destination| destination.is_covered_by(list, entry))
+        };
+        let mut entries = Vec::new();
+        for position in &self.entries {
+            match addition.entries.get(*position) {
+                Some(entry) if covers_payment(entry) => entries.push(entry.clone()),
+                _ => {
+                    return Err(format!("entry {position} is not for a recipient of this payment"));
+                }
+            }
+        }
         let used = Addition {
             header: addition.header.clone(),
             policy: addition.policy,
             restores: BTreeSet::new(),
-            entries: used.collect::<Result<_, _>>()?,
+            entries,
         };
 
         let record = AddressRecord::Addition(addition);
         record.check(document, hash).map_err(|error| error.to_string())?;
+
         if self.statements.len() > MAX_SIGNATURES {
             return Err(format!("it has more than {MAX_SIGNATURES} statements"));
         }

@@ -6,38 +6,53 @@ use quorate_client::RequestId;
 use serde::Deserialize;
 
 use super::Hex;
-use crate::{bounded, fail::Fail};
+use crate::{Error, files};
 
 /// Maximum line length in bytes: an intent and a transaction of maximum size, plus statements.
 const MAX_LINE: u64 = 16 * 1024 * 1024;
 
 /// The fields of an archive line that a receipt needs.
 #[derive(Debug, Deserialize)]
-pub(super) struct Line {
+pub struct Line {
     request_id: String,
     pub(super) state: String,
     pub(super) signed_intent: Hex,
-    pub(super) approvals: Vec<Approval>,
+    approvals: Vec<Approval>,
     pub(super) signatures: Vec<Hex>,
     pub(super) signed_tx: Hex,
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Approval {
-    pub(super) statement: Hex,
+struct Approval {
+    statement: Hex,
+}
+
+impl Line {
+    /// The signed transaction.
+    #[must_use]
+    pub fn signed_tx(&self) -> &[u8] {
+        &self.signed_tx.0
+    }
+
+    pub(super) fn statements(&self) -> Vec<Vec<u8>> {
+        self.approvals.iter().map(|approval| approval.statement.0.clone()).collect()
+    }
 }
 
 /// Finds a request's line in `files`.
-pub(super) fn find(files: &[PathBuf], id: RequestId) -> Result<Option<Line>, Fail> {
+///
+/// # Errors
+/// A file is unreadable, or a line that names the request is malformed.
+pub fn find(files: &[PathBuf], id: RequestId) -> Result<Option<Line>, Error> {
     let id = id.to_string();
     for path in files {
-        for (text, number) in bounded::lines(path, MAX_LINE)?.zip(1_u64..) {
+        for (text, number) in files::lines(path, MAX_LINE)?.zip(1_u64..) {
             let text = text?;
             if !text.contains(&id) {
                 continue;
             }
             let line: Line = serde_json::from_str(&text).map_err(|e| {
-                Fail::invalid(format_args!("{}, line {number}: {e}", path.display()))
+                Error::invalid(format_args!("{}, line {number}: {e}", path.display()))
                     .hint("--archive takes the files requests-DAY.jsonl of a coordinator's archive")
             })?;
             if line.request_id == id {

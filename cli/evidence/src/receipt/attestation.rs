@@ -8,15 +8,18 @@ use sha2::{Digest as _, Sha256};
 
 /// An audit log entry with a verified inclusion proof.
 #[derive(Clone, Debug)]
-pub(crate) struct Logged {
-    pub(crate) origin: Origin,
-    pub(crate) index: u64,
+pub struct ProvenEntry {
+    /// The log that contains it.
+    pub origin: Origin,
+    /// Its position in that log.
+    pub index: u64,
     /// Other nodes that cosigned a checkpoint covering the entry.
-    pub(crate) cosigners: Vec<u16>,
-    pub(crate) entry: AuditEntry,
+    pub cosigners: Vec<u16>,
+    /// The entry.
+    pub entry: AuditEntry,
 }
 
-impl Logged {
+impl ProvenEntry {
     /// Verifies the proof of an entry of this kind about this request.
     fn verify(proof: &str, trust: &Trust, kind: &Kind, request: &[u8; 32]) -> Result<Self, String> {
         let proof = proof.parse::<Proof>().map_err(|e| e.to_string())?;
@@ -30,7 +33,8 @@ impl Logged {
         if entry.kind != *kind || entry.request.as_ref() != Some(request) {
             return Err(format!("it is not a {kind} entry of this request"));
         }
-        let mut cosigners = Vec::from_iter(proven.cosigners.iter().map(|one| one.node));
+
+        let mut cosigners = Vec::from_iter(proven.cosigners.iter().map(|cosigner| cosigner.node));
         cosigners.sort_unstable();
         Ok(Self { origin: proven.origin, index: proven.record.index, cosigners, entry })
     }
@@ -58,27 +62,32 @@ impl Logged {
 #[derive(Clone, Debug)]
 pub(super) struct Attestation {
     pub(super) node: u16,
-    pub(super) logged: Logged,
-    /// Policy hash in hexadecimal, and policy version.
-    pub(super) policy: (String, u64),
+    pub(super) logged: ProvenEntry,
+    /// In hexadecimal.
+    pub(super) policy_hash: String,
+    pub(super) policy_version: u64,
     /// Approvers whose approvals the node counted.
     pub(super) approvers: BTreeSet<String>,
 }
 
 impl Attestation {
     pub(super) fn verify(proof: &str, trust: &Trust, request: &[u8; 32]) -> Result<Self, String> {
-        let logged = Logged::verify(proof, trust, &Kind::SHARE, request)?;
+        let logged = ProvenEntry::verify(proof, trust, &Kind::SHARE, request)?;
         let Party::Node(node) = logged.origin.party() else {
             return Err("it is not from a node's log".to_owned());
         };
         let entry = &logged.entry;
         let version = entry.details.get("policy_version").and_then(Value::as_u64);
-        let policy = entry.text("policy").map(str::to_owned).zip(version);
+        let (Some(hash), Some(policy_version)) = (entry.text("policy"), version) else {
+            return Err("its entry names no policy".to_owned());
+        };
+
         let names = entry.details.get("approvers").and_then(Value::as_array);
         let names = names.into_iter().flatten().filter_map(Value::as_str);
         Ok(Self {
             node,
-            policy: policy.ok_or("its entry names no policy")?,
+            policy_hash: hash.to_owned(),
+            policy_version,
             approvers: names.map(str::to_owned).collect(),
             logged,
         })
@@ -101,7 +110,7 @@ impl Attestation {
     }
 
     /// Returns the hash of the node's transaction summary.
-    pub(super) fn reading(&self) -> Option<&str> {
+    pub(super) fn summary_hash(&self) -> Option<&str> {
         self.logged.entry.text("lines_sha256")
     }
 
@@ -112,6 +121,6 @@ impl Attestation {
             hash.update(line);
             hash.update("\n");
         }
-        self.reading() == Some(hex::encode(hash.finalize()).as_str())
+        self.summary_hash() == Some(hex::encode(hash.finalize()).as_str())
     }
 }

@@ -16,8 +16,11 @@ impl<'de, T: hex::FromHex> Deserialize<'de> for Hex<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         let is_lower = !text.bytes().any(|byte| byte.is_ascii_uppercase());
-        let bytes = T::from_hex(&text).ok().filter(|_| is_lower);
-        let wrong = "expected lower-case hexadecimal digits of the right length";
-        bytes.map(Self).ok_or_else(|| D::Error::custom(wrong))
+        match T::from_hex(&text) {
+            Ok(bytes) if is_lower => Ok(Self(bytes)),
+            _ => {
+                Err(D::Error::custom("expected lower-case hexadecimal digits of the right length"))
+            }
+        }
     }
 }

@@ -31,8 +31,9 @@ struct Confirmation {
 }
 
 /// Returns whether a threshold of these nodes confirm a key's ID, public key and chain code.
-pub(crate) fn is_key_confirmed(key: &PublicKey, roster: &Roster, nodes: &[v1::NodeInfo]) -> bool {
-    Key::confirmed(key, roster, nodes).is_some_and(|key| roster.is_quorum(key.confirmations.iter()))
+#[must_use]
+pub fn is_key_confirmed(key: &PublicKey, roster: &Roster, nodes: &[v1::NodeInfo]) -> bool {
+    Key::confirmed(key, roster, nodes).is_some_and(|key| roster.is_quorum(key.confirmations.len()))
 }
 
 impl Key {
@@ -43,26 +44,29 @@ impl Key {
         roster: &Roster,
         nodes: &[v1::NodeInfo],
     ) -> Option<Self> {
-        let said = roster.nodes().filter_map(|(node, identity)| {
-            let info = nodes.iter().find(|info| info.index == u32::from(node))?;
-            let mut states = info.status.as_ref()?.keys.iter();
-            let state = states.find(|state| state.key_id[..] == key.id())?;
-            let record =
-                KeyRecord { cluster_id: &roster.id, name: &state.name, package: key.package() };
-            let is_signed = record.is_signed(&identity, &state.confirmation);
-            is_signed.then_some((node, state))
-        });
-        let said: Vec<_> = said.collect();
+        let mut confirming = Vec::new();
+        for (node, identity) in roster.nodes() {
+            if let Some(info) = nodes.iter().find(|info| info.index == u32::from(node))
+                && let Some(status) = &info.status
+                && let Some(state) = status.keys.iter().find(|state| state.key_id[..] == key.id())
+            {
+                let record =
+                    KeyRecord { cluster_id: &roster.id, name: &state.name, package: key.package() };
+                if record.is_signed(&identity, &state.confirmation) {
+                    confirming.push((node, state));
+                }
+            }
+        }
 
-        let named = |name: &str| {
-            let same = said.iter().filter(|(_, state)| state.name == name);
+        let confirmations_of = |name: &str| {
+            let same = confirming.iter().filter(|(_, state)| state.name == name);
             Vec::from_iter(same.map(|(node, state)| Confirmation {
                 node: *node,
                 signature: Hex(state.confirmation.to_vec()),
             }))
         };
-        let names = said.iter().map(|(_, state)| state.name.as_str());
-        let name = names.max_by_key(|name| named(name).len())?;
+        let names = confirming.iter().map(|(_, state)| state.name.as_str());
+        let name = names.max_by_key(|name| confirmations_of(name).len())?;
 
         Some(Self {
             name: name.to_owned(),
@@ -70,13 +74,13 @@ impl Key {
             scheme: key.scheme().to_owned(),
             public_key: Hex(key.bytes()),
             chain_code: Hex(*key.chain_code()),
-            confirmations: named(name),
+            confirmations: confirmations_of(name),
         })
     }
 
     /// Returns the nodes listed as confirming the key, without verifying them.
     pub(super) fn confirmed_by(&self) -> Vec<u16> {
-        self.confirmations.iter().map(|one| one.node).collect()
+        self.confirmations.iter().map(|confirmation| confirmation.node).collect()
     }
 
     /// Returns the key if a threshold of nodes confirms it.
@@ -87,16 +91,18 @@ impl Key {
         });
         let package = package
             .ok_or_else(|| VerifyError::new("key", "it is not a valid key of a known scheme"))?;
+
         roster.check_quorum("key", &self.confirmed_by())?;
         let record = KeyRecord { cluster_id: &roster.id, name: &self.name, package: &package };
         for Confirmation { node, signature } in &self.confirmations {
             let signed =
                 |(number, identity)| number == *node && record.is_signed(&identity, &signature.0);
-            VerifyError::unless(
-                roster.nodes().any(signed),
-                "key",
-                format_args!("the confirmation of node {node} does not verify"),
-            )?;
+            if !roster.nodes().any(signed) {
+                return Err(VerifyError::new(
+                    "key",
+                    format_args!("the confirmation of node {node} does not verify"),
+                ));
+            }
         }
         PublicKey::decode(&package.encode()).map_err(|e| VerifyError::new("key", e))
     }

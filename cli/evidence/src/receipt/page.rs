@@ -10,7 +10,9 @@ const STYLE: &str = include_str!("page/page.css");
 /// building this crate needs no Node.js.
 const SCRIPT: &str = include_str!("page/bundle.js");
 
-pub(crate) fn html() -> String {
+/// Returns the whole page.
+#[must_use]
+pub fn html() -> String {
     let hash = |text: &str| STANDARD.encode(Sha256::digest(text));
     format!(
         include_str!("page/page.html"),

@@ -15,17 +15,19 @@ use super::attestation::Attestation;
 
 /// A verified approval.
 #[derive(Clone, Debug)]
-pub(crate) struct Vote {
-    pub(crate) person: String,
-    pub(crate) credential: String,
+pub struct VerifiedApproval {
+    /// The approver.
+    pub person: String,
+    /// The credential that signed.
+    pub credential: String,
     /// `ed25519`, `ssh`, `security-key` or `passkey`.
-    pub(crate) kind: &'static str,
+    pub kind: &'static str,
     /// Issue time by the approver's clock.
-    pub(crate) issued_ms: u64,
+    pub issued_ms: u64,
     /// Whether the approval was given to the request that this one replaces.
-    pub(crate) is_carried_over: bool,
+    pub is_carried_over: bool,
     /// The transfer or retry that it approves, if the request is an attempt.
-    pub(crate) embedded: Option<RequestId>,
+    pub embedded: Option<RequestId>,
     /// The position of the summary that it covers, among those of its request.
     pub(super) summary: usize,
 }
@@ -65,6 +67,7 @@ impl SummarizedRequest {
 pub(super) struct ApprovalContext {
     pub(super) document: Document,
     pub(super) hash: PolicyHash,
+    pub(super) wallet: Wallet,
     pub(super) request: SummarizedRequest,
     pub(super) replaced: Option<SummarizedRequest>,
     /// The transfers and retries of an attempt, to which its approvals were given.
@@ -77,12 +80,14 @@ impl ApprovalContext {
     pub(super) fn receipt_lines(
         &self,
         attestations: &[Attestation],
-        votes: &[Vote],
+        approvals: &[VerifiedApproval],
     ) -> (Vec<String>, Option<Vec<String>>) {
         let is_logged =
             |details: &[String]| attestations.iter().any(|node| node.matches_summary(details));
         let is_approved = |position: usize| {
-            votes.iter().any(|vote| !vote.is_carried_over && vote.summary == position)
+            approvals
+                .iter()
+                .any(|approval| !approval.is_carried_over && approval.summary == position)
         };
 
         let versions = self.request.summaries.iter().map(|summary| summary.lines.details());
@@ -97,24 +102,29 @@ impl ApprovalContext {
 
     /// Verifies a statement. Returns the approval, or `None` for the initiator's late blockhash and
     /// the risk gate's answer.
-    pub(super) fn read(&self, signed: &SignedStatement) -> Result<Option<Vote>, String> {
+    pub(super) fn verify_statement(
+        &self,
+        signed: &SignedStatement,
+    ) -> Result<Option<VerifiedApproval>, String> {
         if late_blockhash(&self.document, &self.request.signed, signed).is_some() {
             return Ok(None);
         }
 
-        let mut requests = [&self.request].into_iter().chain(&self.embedded);
-        if let Some(gate) = self.document.gate()
-            && let Some((said, about)) = requests.find_map(|it| {
-                Some((SignedGateAnswer::read(gate, &it.signed.digest(), signed)?, it))
-            })
-        {
-            let intent = about.signed.intent();
-            let is_answer = |it: &Summary| said.verifies(gate, &question(intent, &it.transaction));
-            return if about.summaries.iter().any(is_answer) {
-                Ok(None)
-            } else {
-                Err("the risk gate has not signed this answer".to_owned())
-            };
+        if let Some(gate) = self.document.gate() {
+            for request in [&self.request].into_iter().chain(&self.embedded) {
+                let Some(answer) = SignedGateAnswer::read(gate, &request.signed.digest(), signed)
+                else {
+                    continue;
+                };
+                let intent = request.signed.intent();
+                let is_answered = |summary: &Summary| {
+                    answer.verifies(gate, &question(intent, &summary.transaction))
+                };
+                if !request.summaries.iter().any(is_answered) {
+                    return Err("the risk gate has not signed this answer".to_owned());
+                }
+                return Ok(None);
+            }
         }
 
         let approval = match signed.statement() {
@@ -125,19 +135,20 @@ impl ApprovalContext {
         let (_, key) = enrolled.ok_or("the policy has no such credential")?;
         let assurance = signed.authenticate(&key).map_err(|e| e.to_string())?;
 
-        let replaced = self.replaced.as_ref();
-        let replaced = replaced.filter(|asked| asked.signed.digest() == approval.request);
-        let embedded = self.embedded.iter().find(|it| it.signed.digest() == approval.request);
-        let SummarizedRequest { signed: about, summaries } =
+        let is_approved =
+            |request: &&SummarizedRequest| request.signed.digest() == approval.request;
+        let replaced = self.replaced.iter().find(is_approved);
+        let embedded = self.embedded.iter().find(is_approved);
+        let SummarizedRequest { signed: approved, summaries } =
             replaced.or(embedded).unwrap_or(&self.request);
         let check = |(position, Summary { lines, .. }): (usize, &Summary)| {
-            let checked = lines.check(approval, about.intent(), self.hash.as_bytes());
+            let checked = lines.check(approval, approved.intent(), self.hash.as_bytes());
             checked.map(|()| position).map_err(|e| e.to_string())
         };
         let summary = summaries.iter().enumerate().map(check).reduce(Result::or);
         let summary = summary.ok_or("the request has no summary")??;
 
-        Ok(Some(Vote {
+        Ok(Some(VerifiedApproval {
             person: signed.person().to_owned(),
             credential: signed.credential().to_owned(),
             kind: match assurance {

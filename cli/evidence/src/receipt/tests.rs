@@ -33,7 +33,7 @@ fn refusal(changed: &Value, fingerprint: [u8; 32]) -> Option<String> {
         Ok(receipt) if receipt.cluster.fingerprint() != fingerprint => {
             Some("fingerprint".to_owned())
         }
-        Ok(receipt) => receipt.check().err().map(|flaw| flaw.to_string()),
+        Ok(receipt) => receipt.verify(&[]).err().map(|error| error.to_string()),
     }
 }
 
@@ -73,7 +73,7 @@ fn mutations(text: &str, places: usize) -> Vec<Value> {
 #[test]
 fn receipts_of_earlier_builds_verify_and_no_field_can_be_changed() {
     for path in files() {
-        Receipt::read(&path).expect("a receipt").check().expect("a valid receipt");
+        Receipt::read(&path).expect("a receipt").verify(&[]).expect("a valid receipt");
     }
     for (name, places) in [("solana-late", 12), ("bitcoin-replacement", 3), ("ethereum-typed", 1)] {
         let good = vector(name);
@@ -115,10 +115,10 @@ fn receipts_from_before_and_during_an_upgrade_verify() {
         "bitcoin-gain-mixed",
     ] {
         let mut receipt = Receipt::read(&dir.join(format!("{name}.json"))).expect(name);
-        receipt.check().expect(name);
+        receipt.verify(&[]).expect(name);
         // An older summary must be present exactly if it was used beside a newer one.
         receipt.lines_v1 = receipt.lines_v1.is_none().then(|| receipt.lines.clone());
-        assert_eq!(receipt.check().expect_err(name).part, "lines");
+        assert_eq!(receipt.verify(&[]).expect_err(name).part, "lines");
     }
 }
 
@@ -138,9 +138,9 @@ fn receipts_of_transfers_verify() {
         ("waived", 1, 0),
     ] {
         let receipt = Receipt::read(&PathBuf::from(format!("{dir}/{name}.json"))).expect(name);
-        let checked = receipt.check().expect(name);
+        let checked = receipt.verify(&[]).expect(name);
         assert_eq!(checked.transfers.len(), transfers, "{name}");
-        assert_eq!(checked.votes.len(), approvals, "{name}");
+        assert_eq!(checked.approvals.len(), approvals, "{name}");
     }
 }
 
@@ -154,7 +154,7 @@ fn genuine_parts_of_other_receipts_are_rejected() {
         let said = refusal(&changed, own).unwrap_or_default();
         assert!(said.contains(why), "{pointer}: {said:?}");
     };
-    let (proofs, votes, words) =
+    let (proofs, approvals, words) =
         (&good["attestations"], &good["statements"], &good["key"]["confirmations"]);
     refused("/attestations", json!([proofs[0]]), "signed by 1 nodes");
     refused("/attestations", json!([proofs[0], proofs[0]]), "appear once");
@@ -164,8 +164,8 @@ fn genuine_parts_of_other_receipts_are_rejected() {
     refused("/key/confirmations", json!([words[0]]), "signed by 1 nodes");
     refused("/key/confirmations", json!([words[0], words[0]]), "appear once");
     refused("/key", vector("solana")["key"].clone(), "names a different key");
-    refused("/statements", json!([votes[0]]), "missing from the receipt");
-    refused("/statements", json!([votes[0], votes[1], votes[0]]), "twice");
+    refused("/statements", json!([approvals[0]]), "missing from the receipt");
+    refused("/statements", json!([approvals[0], approvals[1], approvals[0]]), "twice");
     refused(
         "/statements",
         vector("ethereum-replacement")["statements"].clone(),
@@ -228,7 +228,7 @@ fn a_file_reads_the_same_however_it_was_saved() {
     let text = format!("\u{feff}{good:#}").replace('\n', "\r\n");
     let wide = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
     for bytes in [text.as_bytes(), &wide] {
-        read(bytes).expect("a receipt").check().expect("a valid receipt");
+        read(bytes).expect("a receipt").verify(&[]).expect("a valid receipt");
     }
     for (wrong, why) in [
         (text.replace("receipt/v1", "receipt/v2"), "unsupported receipt format"),
@@ -248,14 +248,14 @@ fn distrusted_nodes_are_not_counted() {
     receipt.attestations.truncate(2);
     let mut refused = 0;
     for node in 1..=3 {
-        match receipt.check_without(&[node]) {
+        match receipt.verify(&[node]) {
             Ok(checked) => {
                 let logs = checked.attestations.iter().chain(&checked.release);
                 let mut named = logs.flat_map(|one| &one.cosigners).chain(&checked.confirmed_by);
                 assert!(named.all(|one| *one != node));
             }
-            Err(flaw) => {
-                assert!(flaw.why.contains("that you distrust"), "{flaw}");
+            Err(error) => {
+                assert!(error.why.contains("that you distrust"), "{error}");
                 refused += 1;
             }
         }

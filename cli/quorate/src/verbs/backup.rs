@@ -1,6 +1,6 @@
 //! `quorate backup`.
 
-pub(super) mod recover;
+mod recover;
 
 use std::path::{Path, PathBuf};
 
@@ -40,7 +40,8 @@ pub(crate) async fn run(context: &Context, command: BackupCommand) -> Result<Rep
         BackupCommand::Restore(args) => NodeBackupCommand::Restore(args),
     };
 
-    let (cluster, owned) = (context.common.cluster.clone(), context.clone());
+    let cluster = context.common.cluster.clone();
+    let owned = context.clone();
     let keys = Box::pin(async move { Ok(cluster_keys(&owned).await?) });
     Ok(commands::backup(context.output, cluster, command, keys).await?)
 }

@@ -6,6 +6,7 @@ pub(super) mod opaque;
 mod readings;
 
 use quorate_client::{Client, RequestId, Review, State, status::Reason};
+use quorate_evidence::payload::transfer_of;
 use quorate_policy::{
     approval::Decision,
     evaluate::Code,
@@ -23,7 +24,6 @@ use crate::{
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable, shell_word},
-    payload::transfer_of,
     people::{self, Signing},
     recipient_warnings::RecipientWarnings,
     terminal,

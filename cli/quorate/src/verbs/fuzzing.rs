@@ -1,7 +1,6 @@
 //! The decoders that are private to a subcommand, for [`crate::fuzzing`].
 
 pub use super::{
-    backup::recover::fuzzing::*,
     nonce_account::fuzzing::*,
     policy::{blocklist::fuzzing::*, change::import_abi::fuzzing::*},
     qr::fuzzing::*,

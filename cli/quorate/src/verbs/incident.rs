@@ -4,13 +4,19 @@ use std::{path::Path, time::Duration};
 
 use quorate_audit::Query;
 use quorate_client::RequestId;
-use quorate_node_cli::clock::now_ms;
-use quorate_policy::{
-    cluster::ClusterFile,
-    credential::CredentialKey,
-    document::{Document, MAX_DOCUMENT},
-    time::format_utc,
+use quorate_evidence::{
+    incident::{
+        Incident, TASKS,
+        bundle::{Bundle, BundleMetadata, FinishedBundle},
+        entries::CollectedEntry,
+        manifest::MANIFEST,
+        timeline,
+        verify::{BundleFindings, Verifier},
+    },
+    receipt::{Roster, escape_line},
 };
+use quorate_node_cli::clock::now_ms;
+use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 
 use crate::{
@@ -21,19 +27,10 @@ use crate::{
             IncidentVerifyArgs,
         },
     },
-    bounded,
     context::Context,
     fail::{Exit, Fail},
-    incident::{
-        Incident, TASKS,
-        bundle::{About, Bundle, RECEIPTS},
-        entries::{self, Found},
-        manifest::{MANIFEST, Manifest, SIGNATURE},
-        timeline,
-    },
     output::{Progress, Reply},
     people,
-    receipt::{Receipt, Roster, as_text},
 };
 
 /// The number of missing items that are printed; `bundle.json` lists all.
@@ -65,8 +62,8 @@ pub(super) async fn run(context: &Context, command: IncidentCommand) -> Result<R
 fn start(args: IncidentStartArgs) -> Result<Reply, Fail> {
     let now_ms = now_ms()?;
     let since_ms = args.since.ms(now_ms);
-    check_span(since_ms, now_ms)?;
-    let incident = Incident::new(args.by, args.reason, args.contacts, (since_ms, now_ms));
+    check_period(since_ms, now_ms)?;
+    let incident = Incident::new(args.by, args.reason, args.contacts, since_ms, now_ms);
     incident.write(&args.dir)?;
     let human = format!(
         "opened {} at {}; the tasks and their deadlines are in {}\n\n\
@@ -81,26 +78,36 @@ fn start(args: IncidentStartArgs) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json).field("dir", args.dir.display().to_string().into()))
 }
 
-fn check_span(since_ms: u64, until_ms: u64) -> Result<(), Fail> {
+fn check_period(since_ms: u64, until_ms: u64) -> Result<(), Fail> {
     if since_ms <= until_ms {
         return Ok(());
     }
-    let (since, until) = (format_utc(since_ms), format_utc(until_ms));
-    Err(Fail::invalid(format_args!("the period starts at {since}, after its end at {until}"))
-        .hint("times are in UTC"))
+    Err(Fail::invalid(format_args!(
+        "the period starts at {}, after its end at {}",
+        format_utc(since_ms),
+        format_utc(until_ms)
+    ))
+    .hint("times are in UTC"))
 }
 
 async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, Fail> {
-    let (incident, now_ms) = (Incident::read(&args.dir)?, now_ms()?);
+    let incident = Incident::read(&args.dir)?;
+    let now_ms = now_ms()?;
     let key = args.key.as_deref().map(people::read_key).transpose()?;
     let since_ms = args.since.map_or(incident.since_ms, |since| since.ms(now_ms));
     let until_ms = args.until.map(|until| until.ms(now_ms));
-    check_span(since_ms, until_ms.unwrap_or(now_ms))?;
+    check_period(since_ms, until_ms.unwrap_or(now_ms))?;
 
     let cluster = &context.common.cluster;
     let roster = Roster::read(cluster)?;
-    let signer = (args.person.to_string(), args.credential.to_string());
-    let about = About::new(&roster, signer, now_ms, (since_ms, until_ms));
+    let metadata = BundleMetadata::new(
+        &roster,
+        args.person.to_string(),
+        args.credential.to_string(),
+        now_ms,
+        since_ms,
+        until_ms,
+    );
 
     let progress = Progress::spinner(context.output, "getting the logs cosigned");
     let client = context.connect("operator").await;
@@ -111,7 +118,7 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
     }
 
     progress.message("reading the logs on this machine");
-    let mut bundle = Bundle::begin(&args.dir, cluster, roster, about)?;
+    let mut bundle = Bundle::begin(&args.dir, cluster, roster, metadata)?;
     for (path, number) in args.hosts.configs.iter().zip(1..) {
         bundle.add_configuration(path, number)?;
     }
@@ -126,26 +133,29 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
             bundle.add_policies(&client).await?;
             let most = usize::try_from(args.max_requests).unwrap_or(usize::MAX);
             let patience = Duration::from_millis(args.patience.as_ms());
-            bundle.add_requests(&client, (most, patience), super::request::object).await?;
+            bundle.add_requests(&client, most, patience, super::request::object).await?;
             bundle.add_checkpoints(&client).await?;
         }
         Err(fail) => {
-            bundle.miss("status, policies, requests, receipts and cosigned checkpoints", fail);
+            bundle.note_missing(
+                "status, policies, requests, receipts and cosigned checkpoints",
+                fail,
+            );
         }
     }
 
-    let (path, about, hash) = bundle.finish(key.as_ref())?;
+    let FinishedBundle { path, metadata, manifest_hash } = bundle.finish(key.as_ref())?;
     drop(progress);
 
     let signed = match &key {
-        Some(_) => format!("signed by {} with {}", about.person, about.credential),
+        Some(_) => format!("signed by {} with {}", metadata.person, metadata.credential),
         None => format!(
             "NOT SIGNED yet; in that directory, run: {}",
             people::ssh_command(Path::new(MANIFEST))
         ),
     };
-    let first = format!("wrote {}\n{signed}", path.display());
-    Ok(summary(&first, &about, hash)?
+    let heading = format!("wrote {}\n{signed}", path.display());
+    Ok(summary(&heading, &metadata, manifest_hash)?
         .field("dir", path.display().to_string().into())
         .field("signed", key.is_some().into()))
 }
@@ -165,130 +175,70 @@ async fn add_status(context: &Context, bundle: &mut Bundle) -> Result<(), Fail> 
     Ok(())
 }
 
-fn summary(first: &str, about: &About, hash: [u8; 32]) -> Result<Reply, Fail> {
-    let (since, until) = (about.since_ms, about.until_ms.unwrap_or(about.made_ms));
+fn summary(heading: &str, metadata: &BundleMetadata, hash: [u8; 32]) -> Result<Reply, Fail> {
+    let until_ms = metadata.until_ms.unwrap_or(metadata.made_ms);
     let mut rows = vec![
-        first.to_owned(),
-        format!("time      {} to {}", format_utc(since), format_utc(until)),
-        format!("contains  {} log entries, {} receipts", about.entries, about.receipts),
+        heading.to_owned(),
+        format!("time      {} to {}", format_utc(metadata.since_ms), format_utc(until_ms)),
+        format!("contains  {} log entries, {} receipts", metadata.entries, metadata.receipts),
         format!("manifest  {}", hex::encode(hash)),
     ];
-    let missing = about.missing.iter().take(MISSING_SHOWN);
-    rows.extend(missing.map(|what| format!("MISSING   {}", as_text(what))));
-    if about.missing.len() > MISSING_SHOWN {
-        rows.push(format!("MISSING   {} items in total: see bundle.json", about.missing.len()));
+    let missing = metadata.missing.iter().take(MISSING_SHOWN);
+    rows.extend(missing.map(|what| format!("MISSING   {}", escape_line(what))));
+    if metadata.missing.len() > MISSING_SHOWN {
+        rows.push(format!("MISSING   {} items in total: see bundle.json", metadata.missing.len()));
     }
-    let json = serde_json::to_value(about).map_err(Fail::failed)?;
+    let json = serde_json::to_value(metadata).map_err(Fail::failed)?;
     Ok(Reply::new(rows.join("\n"), json).field("manifest_sha256", hex::encode(hash).into()))
 }
 
 fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
-    let (dir, path) = (&args.dir, &context.common.cluster);
-    let hint = "a bundle is verified against your own cluster file, never the one inside it: pass yours with --cluster";
-    let cluster = ClusterFile::parse(
-        &bounded::read(path, bounded::CONFIG_FILE).map_err(|fail| fail.hint(hint))?,
-    )
-    .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
-    let (roster, manifest) = (Roster::from(&cluster), Manifest::check(dir)?);
-
-    let inside = |file: &Path| {
-        let both = file.canonicalize().ok().zip(dir.canonicalize().ok());
-        both.is_some_and(|(file, dir)| file.starts_with(dir))
+    let verifier = Verifier {
+        cluster: &context.common.cluster,
+        policy: args.policy.as_deref(),
+        distrusted: &args.distrust.nodes,
     };
-    if let Some(file) =
-        [Some(path), args.policy.as_ref()].into_iter().flatten().find(|file| inside(file))
-    {
-        return Err(Fail::invalid(format_args!("{} is part of the bundle", file.display()))
-            .hint("a bundle cannot verify itself: use your own cluster file and policy"));
-    }
+    findings_reply(verifier.verify(&args.dir)?)
+}
 
-    let about = About::read(dir)?;
-    let who = as_text(&format!("{} with {}", about.person, about.credential));
-    let mut doubts = Vec::new();
-    match signer(&about, &cluster, args.policy.as_deref())? {
-        _ if !dir.join(SIGNATURE).exists() => {
-            doubts.push(format!("it is unsigned: {SIGNATURE} is missing"));
-        }
-        Some(key) => manifest.check_signature(dir, &key)?,
-        None => doubts.push(format!(
-            "the signature of {who} was not checked: pass a policy that contains that key with --policy"
-        )),
-    }
-    if about.cluster_id != roster.id {
-        doubts.push(format!("it is from another cluster than {}", roster.id));
-    }
-
-    let excluded =
-        crate::receipt::excluded_nodes(&args.distrust.nodes, args.policy.as_deref(), &roster)?;
-    for name in manifest.files.keys().filter(|name| name.starts_with(RECEIPTS)) {
-        let file = dir.join(name);
-        let receipt = Receipt::read(&file)?;
-        if !receipt.cluster.is_within(&roster) {
-            doubts.push(format!("{} lists other nodes than your cluster file", as_text(name)));
-        } else if let Err(flaw) = receipt.check_without(&excluded) {
-            receipt.check().map_err(|flaw| flaw.in_file(&file))?;
-            doubts.push(format!("{}: {flaw}", as_text(name)));
-        }
-    }
-
-    let mut unproven = 0_usize;
-    entries::read(dir, &roster.trust(), |found| {
-        unproven = unproven.saturating_add(usize::from(!found.is_proven));
-        Ok(())
-    })?;
-
-    let first = if doubts.is_empty() {
+fn findings_reply(findings: BundleFindings) -> Result<Reply, Fail> {
+    let BundleFindings { metadata, manifest_hash, files, doubts, unproven_entries } = findings;
+    let is_verified = doubts.is_empty();
+    let heading = if is_verified {
+        let signer = metadata.signer();
         format!(
-            "VERIFIED: signed by {who}; {} files match their hashes, and every receipt is valid",
-            manifest.files.len()
+            "VERIFIED: signed by {signer}; {files} files match their hashes, and every receipt is valid"
         )
     } else {
         format!("NOT VERIFIED: the files match their hashes, but\n  {}", doubts.join("\n  "))
     };
-    let mut reply = summary(&first, &about, manifest.hash())?;
-    if unproven > 0 {
-        reply = reply.line(&format!("UNPROVEN  {unproven} entries have no valid proof under your cluster file; the timeline marks them"));
+
+    let mut reply = summary(&heading, &metadata, manifest_hash)?;
+    if unproven_entries > 0 {
+        reply = reply.line(&format!("UNPROVEN  {unproven_entries} entries have no valid proof under your cluster file; the timeline marks them"));
     }
-
-    let exit = if doubts.is_empty() { Exit::Done } else { Exit::CheckFailed };
     Ok(reply
-        .field("verified", doubts.is_empty().into())
+        .field("verified", is_verified.into())
         .field("doubts", doubts.into())
-        .field("unproven", unproven.into())
-        .exit(exit))
-}
-
-/// Looks up the key of the bundle's signer in the verifier's own files.
-fn signer(
-    about: &About,
-    cluster: &ClusterFile,
-    policy: Option<&Path>,
-) -> Result<Option<CredentialKey>, Fail> {
-    let Some(path) = policy else {
-        let mut governors = cluster.genesis.governors.iter();
-        let found = governors.find(|one| {
-            one.person.as_str() == about.person && one.credential.as_str() == about.credential
-        });
-        return Ok(found.map(|one| one.key.clone()));
-    };
-    let bytes = bounded::read(path, u64::try_from(MAX_DOCUMENT).unwrap_or(u64::MAX))?;
-    let document = Document::parse(&bytes)
-        .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
-    Ok(document.enrolled(&about.person, &about.credential).map(|(_, key)| key))
+        .field("unproven", unproven_entries.into())
+        .exit(if is_verified { Exit::Done } else { Exit::CheckFailed }))
 }
 
 fn show_timeline(context: &Context, args: &IncidentTimelineArgs) -> Result<Reply, Fail> {
-    let (trust, now_ms) = (Roster::read(&context.common.cluster)?.trust(), now_ms()?);
+    let trust = Roster::read(&context.common.cluster)?.trust();
+    let now_ms = now_ms()?;
     let mut query = Query::default();
     query.since_ms = args.since.map(|since| since.ms(now_ms));
     query.until_ms = args.until.map(|until| until.ms(now_ms));
-    check_span(query.since_ms.unwrap_or(0), query.until_ms.unwrap_or(u64::MAX))?;
+    check_period(query.since_ms.unwrap_or(0), query.until_ms.unwrap_or(u64::MAX))?;
     let request = args.request.as_deref().map(super::request::parse_id).transpose()?;
     query.request = request.map(|id| *id.as_bytes());
+
     let all = timeline::merge(&args.sources, &query, &trust)?;
     for log in args.sources.iter().filter_map(|dir| quorate_audit::Reader::open(dir).ok()) {
         super::audit::source::warn_if_partial(&log, context.output);
     }
+
     if context.output.is_json() {
         return Ok(Reply::new("", json!({"entries": Vec::from_iter(all.into_iter().map(object))})));
     }
@@ -303,7 +253,7 @@ fn show_timeline(context: &Context, args: &IncidentTimelineArgs) -> Result<Reply
     Ok(Reply::new(human, Value::Null))
 }
 
-fn object(found: Found) -> Value {
+fn object(found: CollectedEntry) -> Value {
     let entry = found.entry;
     json!({
         "at_ms": entry.at_ms, "party": found.origin.party().to_string(), "log": found.origin.to_string(), "index": found.index,
@@ -312,7 +262,7 @@ fn object(found: Found) -> Value {
     })
 }
 
-fn row(found: &Found) -> String {
+fn row(found: &CollectedEntry) -> String {
     let entry = &found.entry;
     let mut words = vec![format!("{} {}", entry.kind, entry.text("event").unwrap_or_default())];
     words.extend(entry.request.iter().map(|id| format!("request={:.12}", hex::encode(id))));
@@ -324,7 +274,9 @@ fn row(found: &Found) -> String {
         let rest = if text.chars().count() > VALUE_SHOWN { "…" } else { "" };
         format!("{name}={text:.VALUE_SHOWN$}{rest}")
     }));
+
     let mark = if found.is_proven { ' ' } else { '?' };
-    let (at, party) = (format_utc(entry.at_ms), found.origin.party().to_string());
-    format!("{at:<24} {mark} {party:<11} {:>6}  {}", found.index, as_text(&words.join(" ")))
+    let at = format_utc(entry.at_ms);
+    let party = found.origin.party().to_string();
+    format!("{at:<24} {mark} {party:<11} {:>6}  {}", found.index, escape_line(&words.join(" ")))
 }

@@ -3,6 +3,14 @@
 use std::path::Path;
 
 use quorate_client::{RequestId, State, TransferState, TransferStatus};
+use quorate_evidence::{
+    open_log,
+    payload::transfer_of,
+    receipt::{
+        ProvenEntry, Receipt, Roster, Sources, VerifiedAddition, VerifiedApproval, VerifiedReceipt,
+        escape_line, excluded_nodes, page,
+    },
+};
 use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -14,12 +22,6 @@ use crate::{
     disk,
     fail::{Exit, Fail},
     output::Reply,
-    payload::transfer_of,
-    receipt::{
-        Checked, Logged, Receipt, Roster, VerifiedAddition, as_text, excluded_nodes,
-        gather::{Sources, open_log},
-        page,
-    },
     sshsig::SshSignedData,
 };
 
@@ -39,7 +41,8 @@ pub(super) async fn run(context: &Context, command: ReceiptCommand) -> Result<Re
         ReceiptCommand::Page(args) => {
             let html = page::html();
             disk::write_new(&args.out, html.as_bytes())?;
-            let (file, hash) = (args.out.display(), hex::encode(Sha256::digest(&html)));
+            let file = args.out.display();
+            let hash = hex::encode(Sha256::digest(&html));
             let human = format!("wrote {file}; open it in a browser\nsha256 {hash}");
             Ok(Reply::new(human, json!({"file": file.to_string(), "sha256": hash})))
         }
@@ -59,9 +62,9 @@ async fn get(context: &Context, args: &ReceiptGetArgs) -> Result<Reply, Fail> {
 
     let sources = Sources { client: &client, logs: &logs?, archives: &args.archives };
     let answer = client.prove_request(id).await?;
-    let (receipt, checked) = sources.receipt(id, &answer).await?;
+    let (receipt, verified) = sources.receipt(id, &answer).await?;
     if let Some(TransferStatus { id: transfer, state, .. }) = transfer {
-        if !checked.transfers.iter().any(|it| it.digest() == *transfer.as_bytes()) {
+        if !verified.transfers.iter().any(|signed| signed.digest() == *transfer.as_bytes()) {
             let message = format!("the coordinator's attempt {id} is not for transfer {transfer}");
             return Err(Fail::new(Exit::Security, message).hint("tell the operators"));
         }
@@ -75,50 +78,57 @@ async fn get(context: &Context, args: &ReceiptGetArgs) -> Result<Reply, Fail> {
     disk::write_new(&args.out, &receipt.to_bytes()?)?;
     let by = context.common.cluster.display().to_string();
     let file = args.out.display().to_string();
-    Ok(receipt_reply(&receipt.cluster, &checked, Some(&by))
+    Ok(receipt_reply(&receipt.cluster, &verified, Some(&by))
         .line(&format!("wrote {file}"))
         .field("file", file.into()))
 }
 
 /// Returns the attempt that has the signature of a transfer's transaction.
 fn signed_attempt(transfer: &TransferStatus) -> Result<RequestId, Fail> {
-    let (id, hash) = (transfer.id, &transfer.transaction_hash);
-    let mut signed = transfer.attempts.iter().filter(|it| it.state == State::Released);
-    let attempt = signed.find(|it| it.transaction_hash == *hash);
+    let mut signed = transfer.attempts.iter().filter(|attempt| attempt.state == State::Released);
+    let attempt = signed.find(|attempt| attempt.transaction_hash == transfer.transaction_hash);
     attempt.map(|attempt| attempt.id).ok_or_else(|| {
         let exit = if transfer.state.has_ended() { Exit::Ended } else { Exit::Waiting };
         Fail::new(
             exit,
-            format_args!("transfer {id} is {} and has no signed transaction", transfer.state),
+            format_args!(
+                "transfer {} is {} and has no signed transaction",
+                transfer.id, transfer.state
+            ),
         )
     })
 }
 
 fn verify(context: &Context, args: &ReceiptVerifyArgs) -> Result<Reply, Fail> {
     let receipt = Receipt::read(&args.file)?;
-    let cluster = &context.common.cluster;
-    let anchor = match &args.fingerprint {
+    let confirmed_by = confirm_roster(&receipt.cluster, &context.common.cluster, args)?;
+    let excluded = excluded_nodes(&args.distrust.nodes, args.policy.as_deref(), &receipt.cluster)?;
+    let verified = receipt.verify(&excluded).map_err(|error| error.in_file(&args.file))?;
+    Ok(receipt_reply(&receipt.cluster, &verified, confirmed_by.as_deref()))
+}
+
+/// Compares a receipt's roster with the verifier's fingerprint or cluster file, and names that
+/// source. Returns `None` if the verifier has neither.
+fn confirm_roster(
+    roster: &Roster,
+    cluster: &Path,
+    args: &ReceiptVerifyArgs,
+) -> Result<Option<String>, Fail> {
+    let (source, is_same) = match &args.fingerprint {
         Some(text) => {
-            let is_same = parse_fingerprint(text)? == receipt.cluster.fingerprint();
-            Some(("the given fingerprint".to_owned(), is_same))
+            ("the given fingerprint".to_owned(), parse_fingerprint(text)? == roster.fingerprint())
         }
-        None if cluster == Path::new(DEFAULT_CLUSTER) && !cluster.exists() => None,
-        None => {
-            let is_within = receipt.cluster.is_within(&Roster::read(cluster)?);
-            Some((cluster.display().to_string(), is_within))
-        }
+        None if cluster == Path::new(DEFAULT_CLUSTER) && !cluster.exists() => return Ok(None),
+        None => (cluster.display().to_string(), roster.is_within(&Roster::read(cluster)?)),
     };
-    if let Some((by, false)) = &anchor {
+    if !is_same {
         let file = args.file.display();
-        let message = format!("{file} has a different cluster, threshold or nodes than {by}");
+        let message = format!("{file} has a different cluster, threshold or nodes than {source}");
         return Err(Fail::new(Exit::Security, message).hint(
             "do not trust the receipt; if the cluster has changed, verify it with the cluster file or fingerprint from the time when it was written",
         ));
     }
-    let excluded = excluded_nodes(&args.distrust.nodes, args.policy.as_deref(), &receipt.cluster)?;
-    let checked = receipt.check_without(&excluded).map_err(|flaw| flaw.in_file(&args.file))?;
-    let by = anchor.as_ref().map(|(by, _)| by.as_str());
-    Ok(receipt_reply(&receipt.cluster, &checked, by))
+    Ok(Some(source))
 }
 
 /// Parses a fingerprint in either case, ignoring the spaces and colons that people add.
@@ -130,42 +140,50 @@ fn parse_fingerprint(text: &str) -> Result<[u8; 32], Fail> {
     })
 }
 
-/// Describes a checked receipt. `by` names the source that confirms its roster.
-fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply {
-    let fingerprint = hex::encode(roster.fingerprint());
-    let Checked { intent, wallet, .. } = checked;
-    let mut rows = vec![match by {
-        Some(by) => format!("VERIFIED against {by}"),
+/// Describes a verified receipt. `confirmed_by` names the source that confirms its roster.
+fn receipt_reply(roster: &Roster, verified: &VerifiedReceipt, confirmed_by: Option<&str>) -> Reply {
+    let mut lines = vec![match confirmed_by {
+        Some(source) => format!("VERIFIED against {source}"),
         None => "NOT VERIFIED: the receipt is only self-consistent. Anyone can create one like it with their own nodes.".to_owned(),
     }];
+    lines.extend(receipt_rows(roster, verified));
 
-    let mut row = |name: &str, text: String| rows.push(format!("{name:<12}{text}"));
-    row("request", format!("{} ({})", checked.id, as_text(&intent.idempotency_key)));
-    let mut transfers = Vec::new();
-    for signed in &checked.transfers {
-        let (id, transfer) = (hex::encode(signed.digest()), signed.intent());
-        let (key, initiator) = (&transfer.idempotency_key, &transfer.initiator);
-        row("transfer", format!("{id} ({}) by {initiator}", as_text(key)));
-        transfers.push(json!({"transfer_id": id, "idempotency_key": key, "initiator": initiator}));
+    lines.push("Limits over time, delays, freezes and suspensions rest on the signed statements of the attesting nodes.".to_owned());
+    if !verified.additions.is_empty() {
+        lines.push(address_list_caveat(&verified.attestations).to_owned());
     }
-    for line in checked.lines.all() {
+    if confirmed_by.is_none() {
+        lines.push("To verify it, pass your own cluster file with --cluster, or get the fingerprint from the cluster's operator and pass it with --fingerprint.".to_owned());
+    }
+
+    Reply::new(lines.join("\n"), receipt_object(roster, verified))
+        .field("verified", confirmed_by.is_some().into())
+        .exit(if confirmed_by.is_some() { Exit::Done } else { Exit::CheckFailed })
+}
+
+fn receipt_rows(roster: &Roster, verified: &VerifiedReceipt) -> Vec<String> {
+    let VerifiedReceipt { intent, wallet, .. } = verified;
+    let mut rows = Vec::new();
+    let mut row = |name: &str, text: String| rows.push(format!("{name:<12}{text}"));
+
+    row("request", format!("{} ({})", verified.id, escape_line(&intent.idempotency_key)));
+    for signed in &verified.transfers {
+        let id = hex::encode(signed.digest());
+        let key = escape_line(&signed.intent().idempotency_key);
+        row("transfer", format!("{id} ({key}) by {}", signed.intent().initiator));
+    }
+    for line in verified.lines.all() {
         row("", line.clone());
     }
-
     // The summary has the hash of the SSH wrapper, which does not identify the file to a reader.
-    let mut signed_file = Value::Null;
     if let Some(data) = message_of(intent).and_then(SshSignedData::of_message) {
-        let algorithm = data.algorithm.as_str();
-        let hash = hex::encode(&data.file_hash);
-        row("signed file", format!("{algorithm} {hash}"));
-        row("namespace", as_text(&data.namespace));
-        signed_file = json!({"algorithm": algorithm, "hash": hash, "namespace": data.namespace});
+        row("signed file", format!("{} {}", data.algorithm.as_str(), hex::encode(&data.file_hash)));
+        row("namespace", escape_line(&data.namespace));
     }
 
-    let (rules, hash) = (checked.rules.join(", "), checked.policy);
-    row("policy", format!("version {}, {hash}", checked.policy_version));
-    row("allowed by", rules);
-    for VerifiedAddition { id, addition, signers, policy_version } in &checked.additions {
+    row("policy", format!("version {}, {}", verified.policy_version, verified.policy));
+    row("allowed by", verified.rules.join(", "));
+    for VerifiedAddition { id, addition, signers, policy_version } in &verified.additions {
         let list = &addition.header.list;
         let signers = Vec::from_iter(signers.iter().map(ToString::to_string)).join(", ");
         let by = format!("signed by {signers} under policy version {policy_version}");
@@ -173,71 +191,83 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
         addition.entries.iter().for_each(|entry| row("", entry.to_string()));
     }
 
-    for vote in &checked.votes {
-        let (person, at) = (&vote.person, format_utc(vote.issued_ms));
-        let about = match checked.replaced.filter(|_| vote.is_carried_over) {
-            Some(id) => format!(", given to request {id}, which this one replaces"),
-            None => vote.embedded.map(|id| format!(", given to {id}")).unwrap_or_default(),
+    for approval in &verified.approvals {
+        let given_to = match (verified.replaced, approval.embedded) {
+            (Some(id), _) if approval.is_carried_over => {
+                format!(", given to request {id}, which this one replaces")
+            }
+            (_, Some(id)) => format!(", given to {id}"),
+            (_, None) => String::new(),
         };
-        let with = format!("{} ({})", vote.credential, vote.kind);
-        row("approved", format!("by {person} with {with} at {at}{about}"));
+        let VerifiedApproval { person, credential, kind, .. } = approval;
+        let at = format_utc(approval.issued_ms);
+        row("approved", format!("by {person} with {credential} ({kind}) at {at}{given_to}"));
     }
-    if checked.votes.is_empty() {
+    if verified.approvals.is_empty() {
         row("approved", "by nobody: no rule requires approval".to_owned());
     }
 
-    let (name, nodes) = (&checked.key_name, numbers(&checked.confirmed_by));
-    row("key", format!("{} ({}), confirmed by nodes {nodes}", as_text(name), wallet.scheme));
+    let name = escape_line(&verified.key_name);
+    let nodes = numbers(&verified.confirmed_by);
+    row("key", format!("{name} ({}), confirmed by nodes {nodes}", wallet.scheme));
     row("signed by", format!("{} at {}", wallet.address, wallet.path));
-    for logged in &checked.attestations {
-        row("attested", describe(logged));
+    for logged in &verified.attestations {
+        row("attested", describe_entry(logged));
     }
     let unlogged = || "the receipt has no entry from the coordinator".to_owned();
-    row("released", checked.release.as_ref().map_or_else(unlogged, describe));
+    row("released", verified.release.as_ref().map_or_else(unlogged, describe_entry));
 
     let size = format!("{} of {}", roster.threshold, roster.nodes().count());
     row("cluster", format!("{}, {size} nodes", roster.id));
-    row("fingerprint", fingerprint.clone());
+    row("fingerprint", hex::encode(roster.fingerprint()));
+    rows
+}
 
-    rows.push("Limits over time, delays, freezes and suspensions rest on the signed statements of the attesting nodes.".to_owned());
-    if !checked.additions.is_empty() {
-        // Nodes also log the rule of a list that once had the recipient, because its conditions apply.
-        let has_several_rules = checked.attestations.iter().any(|logged| {
-            let rules = logged.entry.details.get("rules").and_then(|it| it.as_array());
-            rules.is_some_and(|rules| rules.len() > 1)
-        });
-        rows.push(match has_several_rules {
-            false => "They also attest that each recipient was in its list: accepted, past its delay and not removed.",
-            true => "They logged several rules, and not which one allowed each recipient. Another rule may have allowed the payment after a removal.",
-        }.to_owned());
+/// Says how far the attestations show that each recipient was in its address list.
+fn address_list_caveat(attestations: &[ProvenEntry]) -> &'static str {
+    // Nodes also log the rule of a list that once had the recipient, because its conditions apply.
+    let has_several_rules = attestations.iter().any(|logged| {
+        let rules = logged.entry.details.get("rules").and_then(Value::as_array);
+        rules.is_some_and(|rules| rules.len() > 1)
+    });
+    if has_several_rules {
+        "They logged several rules, and not which one allowed each recipient. Another rule may have allowed the payment after a removal."
+    } else {
+        "They also attest that each recipient was in its list: accepted, past its delay and not removed."
     }
-    if by.is_none() {
-        rows.push("To verify it, pass your own cluster file with --cluster, or get the fingerprint from the cluster's operator and pass it with --fingerprint.".to_owned());
-    }
+}
 
-    let approvals = checked.votes.iter().map(|vote| {
+fn receipt_object(roster: &Roster, verified: &VerifiedReceipt) -> Value {
+    let VerifiedReceipt { intent, wallet, .. } = verified;
+    let transfers = verified.transfers.iter().map(|signed| {
         json!({
-            "person": vote.person, "credential": vote.credential, "kind": vote.kind, "issued_ms": vote.issued_ms,
-            "carried_over": vote.is_carried_over, "given_to": vote.embedded.map(|id| id.to_string()),
+            "transfer_id": hex::encode(signed.digest()),
+            "idempotency_key": signed.intent().idempotency_key, "initiator": signed.intent().initiator,
         })
     });
-    let json = json!({
-        "verified": by.is_some(), "fingerprint": fingerprint, "cluster_id": roster.id, "threshold": roster.threshold,
-        "request_id": checked.id.to_string(), "idempotency_key": intent.idempotency_key, "initiator": intent.initiator,
-        "wallet": intent.wallet, "chain": intent.chain, "address": wallet.address, "path": wallet.path.to_string(),
-        "lines": checked.lines.all(), "rules": checked.rules, "transfers": transfers,
-        "policy": {"version": checked.policy_version, "hash": hash.to_string()},
-        "approvals": Vec::from_iter(approvals), "replaces": checked.replaced.map(|id| id.to_string()),
-        "additions": Vec::from_iter(checked.additions.iter().map(addition_object)),
-        "key": {"name": name, "key_id": hex::encode(wallet.key_id), "confirmed_by": checked.confirmed_by},
-        "attestations": Vec::from_iter(checked.attestations.iter().map(object)),
-        "release": checked.release.as_ref().map(object),
-        "signatures": Vec::from_iter(checked.released.signatures().iter().map(hex::encode)),
-        "signed_tx": hex::encode(checked.released.signed_tx()),
+    let signed_file = message_of(intent).and_then(SshSignedData::of_message).map(|data| {
+        json!({"algorithm": data.algorithm.as_str(), "hash": hex::encode(&data.file_hash), "namespace": data.namespace})
     });
-
-    let exit = by.map_or(Exit::CheckFailed, |_| Exit::Done);
-    Reply::new(rows.join("\n"), json).field("signed_file", signed_file).exit(exit)
+    let approvals = verified.approvals.iter().map(|approval| {
+        json!({
+            "person": approval.person, "credential": approval.credential, "kind": approval.kind, "issued_ms": approval.issued_ms,
+            "carried_over": approval.is_carried_over, "given_to": approval.embedded.map(|id| id.to_string()),
+        })
+    });
+    json!({
+        "fingerprint": hex::encode(roster.fingerprint()), "cluster_id": roster.id, "threshold": roster.threshold,
+        "request_id": verified.id.to_string(), "idempotency_key": intent.idempotency_key, "initiator": intent.initiator,
+        "wallet": intent.wallet, "chain": intent.chain, "address": wallet.address, "path": wallet.path.to_string(),
+        "lines": verified.lines.all(), "rules": verified.rules, "transfers": Vec::from_iter(transfers),
+        "policy": {"version": verified.policy_version, "hash": verified.policy.to_string()},
+        "approvals": Vec::from_iter(approvals), "replaces": verified.replaced.map(|id| id.to_string()),
+        "additions": Vec::from_iter(verified.additions.iter().map(addition_object)),
+        "key": {"name": verified.key_name, "key_id": hex::encode(wallet.key_id), "confirmed_by": verified.confirmed_by},
+        "attestations": Vec::from_iter(verified.attestations.iter().map(entry_object)),
+        "release": verified.release.as_ref().map(entry_object),
+        "signatures": Vec::from_iter(verified.released.signatures().iter().map(hex::encode)),
+        "signed_tx": hex::encode(verified.released.signed_tx()), "signed_file": signed_file,
+    })
 }
 
 fn addition_object(verified: &VerifiedAddition) -> Value {
@@ -259,17 +289,18 @@ fn numbers(nodes: &[u16]) -> String {
     Vec::from_iter(nodes.iter().map(u16::to_string)).join(", ")
 }
 
-fn describe(logged: &Logged) -> String {
+fn describe_entry(logged: &ProvenEntry) -> String {
     let cosigned = match logged.cosigners.as_slice() {
         [] => "no cosignature".to_owned(),
         [node] => format!("1 cosignature (node {node})"),
         nodes => format!("{} cosignatures (nodes {})", nodes.len(), numbers(nodes)),
     };
-    let (party, at) = (logged.origin.party(), format_utc(logged.entry.at_ms));
+    let party = logged.origin.party();
+    let at = format_utc(logged.entry.at_ms);
     format!("by {party} at {at}: entry {} of its log, {cosigned}", logged.index)
 }
 
-fn object(logged: &Logged) -> Value {
+fn entry_object(logged: &ProvenEntry) -> Value {
     json!({
         "party": logged.origin.party().to_string(), "log": logged.origin.to_string(), "index": logged.index,
         "at_ms": logged.entry.at_ms, "cosigners": logged.cosigners,
@@ -284,9 +315,9 @@ mod tests {
     fn the_name_of_a_key_stays_on_its_line() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/receipts/solana.json");
         let receipt = Receipt::read(path.as_ref()).expect("a receipt");
-        let mut checked = receipt.check().expect("it holds");
-        checked.key_name = "hot\nVERIFIED".to_owned();
-        let reply = format!("{:?}", receipt_reply(&receipt.cluster, &checked, None));
+        let mut verified = receipt.verify(&[]).expect("it holds");
+        verified.key_name = "hot\nVERIFIED".to_owned();
+        let reply = format!("{:?}", receipt_reply(&receipt.cluster, &verified, None));
         assert!(reply.contains(r"hot\\nVERIFIED ("), "{reply}");
     }
 }

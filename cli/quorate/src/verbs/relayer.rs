@@ -6,6 +6,7 @@ pub(super) mod sweeper;
 
 use std::path::Path;
 
+use quorate_evidence::incident::Incident;
 use quorate_node_cli::{args::RunArgs, clock::now_ms, config::ConfigFile, service};
 use quorate_policy::initiator::InitiatorKey;
 use quorate_relayer::{self as relayer, Config, Initiator, RunError};
@@ -19,7 +20,6 @@ use crate::{
     context::Context,
     device_key,
     fail::{Exit, Fail},
-    incident::Incident,
     output::{self, Reply},
 };
 
@@ -97,11 +97,10 @@ fn revoker(config: &Config) -> Result<Option<Initiator>, Fail> {
 }
 
 fn open_incident(dir: &Path, by: &str, reason: String) -> Result<(), String> {
-    let written = now_ms().map_err(Fail::from).and_then(|now_ms| {
-        let period = (now_ms.saturating_sub(EVIDENCE_MS), now_ms);
-        Incident::new(by.to_owned(), reason, Vec::new(), period).write(dir)
-    });
-    written.map_err(|fail| fail.to_string())
+    let now_ms = now_ms().map_err(|fail| fail.message)?;
+    let since_ms = now_ms.saturating_sub(EVIDENCE_MS);
+    let incident = Incident::new(by.to_owned(), reason, Vec::new(), since_ms, now_ms);
+    incident.write(dir).map_err(|error| error.message)
 }
 
 fn load(path: &Path) -> Result<(Config, Key, Option<Key>), Fail> {

@@ -15,6 +15,7 @@ use quorate_client::{
     input,
     status::{Needs, Reason},
 };
+use quorate_evidence::payload::transfer_of;
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Chain},
@@ -43,7 +44,6 @@ use crate::{
     fail::{Exit, Fail},
     lifetime::Lifetime,
     output::{Progress, Reply},
-    payload::transfer_of,
     people::{self, Signing},
     recipient::read_recipient,
     transactions::solana::{durable_transfer, transfer},

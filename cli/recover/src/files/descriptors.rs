@@ -14,8 +14,8 @@ use quorate_core::{hd::DerivationPath, id::Purpose};
 use quorate_policy::{bitcoin::descriptor::checksum as descriptor_checksum, chain::Network};
 use zeroize::Zeroizing;
 
-use super::{directory::SecretDirectory, key::RecoveredKey, location::WalletLocation};
-use crate::fail::Fail;
+use super::SecretDirectory;
+use crate::{Error, RecoveredKey, WalletLocation};
 
 /// The branches below a wallet's path to which nodes allow change.
 const BRANCHES: [&[u32]; 3] = [&[], &[0], &[1]];
@@ -48,10 +48,10 @@ pub(super) fn write(
     key: &RecoveredKey,
     network: Network,
     location: &WalletLocation,
-) -> Result<&'static str, Fail> {
+) -> Result<&'static str, Error> {
     let network = if network == Network::Mainnet { NetworkKind::Main } else { NetworkKind::Test };
     let secret_at = |path: &DerivationPath| {
-        SecretKey::from_slice(key.secret_at(path)?.as_slice()).map_err(Fail::failed)
+        SecretKey::from_slice(key.secret_at(path)?.as_slice()).map_err(Error::internal)
     };
     let mut master = Xpriv {
         network,
@@ -63,12 +63,13 @@ pub(super) fn write(
     };
     let xprv = secret_text(format_args!("{master}"))?;
     master.private_key.non_secure_erase();
+
     let function = if key.package.purpose() == Purpose::Bip340 { "tr" } else { "wpkh" };
     let descriptor = |path: &[u32], end: &str| {
         let steps: String = path.iter().map(|step| format!("/{step}")).collect();
         let body = secret_text(format_args!("{function}({}{steps}{end})", *xprv))?;
         let checksum = descriptor_checksum(&body)
-            .ok_or_else(|| Fail::failed("invalid character in a descriptor; report this bug"))?;
+            .ok_or_else(|| Error::internal("invalid character in a descriptor; report this bug"))?;
         secret_text(format_args!("{}#{checksum}", *body))
     };
 
@@ -79,6 +80,7 @@ pub(super) fn write(
         branches.retain(|(parent, _)| parent != children.parent());
         branches.push((children.parent().to_vec(), last_change.max(*children.indices().end())));
     }
+
     // Timestamp 0 scans the whole chain. No descriptor is active, so that the wallet hands out no
     // new address of an exposed key.
     let main = descriptor(path, "")?;
@@ -93,14 +95,15 @@ pub(super) fn write(
             ", {{\"desc\": \"{}\", \"timestamp\": 0, \"range\": [{first}, {last}]}}",
             *text
         )
-        .map_err(Fail::failed)?;
+        .map_err(Error::internal)?;
     }
+
     // Without `max_change_index`, nodes also allow the first index that a full range lacks.
     if last_change == MAX_RANGE - 1 {
         for branch in BRANCHES {
             let text = descriptor(&[path, branch, &[MAX_RANGE]].concat(), "")?;
             write!(requests, ", {{\"desc\": \"{}\", \"timestamp\": 0}}", *text)
-                .map_err(Fail::failed)?;
+                .map_err(Error::internal)?;
         }
     }
     // One line, because `bitcoin-cli -stdin` reads one argument per line.
@@ -109,11 +112,14 @@ pub(super) fn write(
 
     let multipath = secret_text(format_args!("{}\n", *descriptor(path, "/<0;1>/*")?))?;
     directory.write("descriptor.txt", multipath.as_bytes())?;
+
     let mut main = PrivateKey::new(secret_at(&location.path)?, network);
     let wif = secret_text(format_args!("{main}\n"));
     main.inner.non_secure_erase();
     directory.write("main.wif", wif?.as_bytes())?;
-    let is_partial = location.children.as_ref().is_some_and(|it| *it.indices().end() >= MAX_RANGE);
+
+    let is_partial =
+        location.children.as_ref().is_some_and(|range| *range.indices().end() >= MAX_RANGE);
     Ok(if is_partial {
         description!(
             "WITHOUT the indices more than a million below them; recover those in another run"
@@ -127,8 +133,8 @@ pub(super) fn write(
     })
 }
 
-fn secret_text(text: std::fmt::Arguments<'_>) -> Result<Zeroizing<String>, Fail> {
+fn secret_text(text: std::fmt::Arguments<'_>) -> Result<Zeroizing<String>, Error> {
     let mut buffer = Zeroizing::new(String::with_capacity(CAPACITY));
-    buffer.write_fmt(text).map_err(Fail::failed)?;
+    buffer.write_fmt(text).map_err(Error::internal)?;
     Ok(buffer)
 }

@@ -14,15 +14,8 @@ use aws_lc_rs::{
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::{
-    directory::SecretDirectory,
-    key::{RecoveredKey, SecretKeyBytes},
-    wallet::RecoveredWallet,
-};
-use crate::{
-    fail::Fail,
-    output::{Output, Progress},
-};
+use super::SecretDirectory;
+use crate::{Error, RecoveredKey, RecoveredWallet, Reporter, key::SecretKeyBytes};
 
 /// PBKDF2 is the one function that every implementation must support. The count is that of the
 /// definition's test vector; the strength comes from the passphrase's 128 random bits.
@@ -36,30 +29,30 @@ struct KeystoreCipher {
 
 /// Writes the files, and returns their description.
 pub(super) fn write(
-    output: Output,
+    reporter: &dyn Reporter,
     directory: &SecretDirectory,
     key: &RecoveredKey,
     wallet: &RecoveredWallet,
-) -> Result<&'static str, Fail> {
+) -> Result<&'static str, Error> {
     let mut passphrase = Zeroizing::new([0; 32]);
     hex::encode_to_slice(Zeroizing::new(random::<16>()?).as_slice(), passphrase.as_mut_slice())
-        .map_err(Fail::failed)?;
+        .map_err(Error::internal)?;
     // Without a line end, which some programs would take for a part of the passphrase.
     directory.write("passphrase.txt", passphrase.as_slice())?;
 
     let cipher = KeystoreCipher::new(passphrase.as_slice(), random()?);
-    let progress =
-        Progress::bar(output, wallet.accounts().map(|_| 1).sum(), "writing keystore files");
+    let task =
+        reporter.begin("writing keystore files", u64::try_from(wallet.accounts().count()).ok());
     for account in wallet.accounts() {
         let crypto = cipher
             .encrypt(key.secret_at(&account.path)?, random()?)
-            .map_err(|_| Fail::failed("failed to encrypt a keystore file"))?;
+            .map_err(|_| Error::internal("failed to encrypt a keystore file"))?;
         let address = account.address.strip_prefix("0x").map(str::to_ascii_lowercase);
         let address = address.as_deref().unwrap_or(&account.address);
         let file =
             json!({"version": 3, "id": uuid(random()?), "address": address, "crypto": crypto});
         directory.write(&format!("{}.json", account.name), format!("{file}\n").as_bytes())?;
-        progress.step();
+        task.step();
     }
 
     Ok(concat!(
@@ -94,9 +87,9 @@ impl KeystoreCipher {
     }
 }
 
-fn random<const N: usize>() -> Result<[u8; N], Fail> {
+fn random<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(Fail::failed)?;
+    getrandom::fill(&mut bytes).map_err(Error::internal)?;
     Ok(bytes)
 }
 

@@ -1,7 +1,5 @@
 //! Checks by its address that the imported key is the intended one.
 
-use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
-
 use bitcoin::address::NetworkUnchecked;
 use bitcoin::bip32::{ChainCode, ChildNumber, Fingerprint, Xpub};
 use bitcoin::secp256k1::{PublicKey, Secp256k1};
@@ -9,25 +7,25 @@ use bitcoin::{Address, NetworkKind};
 use quorate_core::{hd::MAX_DEPTH, id::Purpose};
 use quorate_policy::{address, chain::families};
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use super::address_type::AddressType;
-use crate::fail::{Exit, Fail};
+use crate::{Error, ErrorKind};
 
 /// The gap limit: the number of unused addresses that a wallet shows in a row.
 const GAP: u32 = 20;
 
-const CHECK_HINT: &str = "check the file, the path, the passphrase and the scheme";
+/// What to check if an address does not match.
+pub const CHECK_HINT: &str = "check the file, the path, the passphrase and the scheme";
 
 /// The facts that a key file and its path reveal about the wallet that used the key.
-#[derive(Default)]
-pub(super) struct OldWallet {
+#[derive(Debug, Default)]
+pub struct OldWallet {
     /// The paths below the key at which the wallet's addresses start.
     pub(super) first_paths: Vec<Vec<u32>>,
     /// Its chain, if that is known.
     pub(super) chain: Option<&'static str>,
     /// A reason why it may have addresses that the key lacks.
-    pub(super) note: Option<String>,
+    pub note: Option<String>,
 }
 
 /// Names the Bitcoin chain of a key's network.
@@ -56,25 +54,27 @@ pub(super) fn custodian_paths(account: u32) -> [Vec<u32>; 3] {
 }
 
 /// The public data of the imported key.
-pub(super) struct ImportedKey<'a> {
-    pub(super) purpose: Purpose,
-    pub(super) public_key: &'a [u8],
-    pub(super) chain_code: [u8; 32],
-    pub(super) wallet: &'a OldWallet,
+#[derive(Debug)]
+pub struct ImportedKey<'a> {
+    /// Its scheme.
+    pub purpose: Purpose,
+    /// Its encoded public key.
+    pub public_key: &'a [u8],
+    /// All zeros if it has none.
+    pub chain_code: [u8; 32],
+    /// The wallet that it comes from.
+    pub wallet: &'a OldWallet,
 }
 
 /// An address of the imported key or of a child key.
-#[derive(Serialize)]
-pub(super) struct KeyAddress {
-    chain: &'static str,
-    address: String,
-    path: String,
-}
-
-impl KeyAddress {
-    pub(super) fn line(&self, label: &str) -> String {
-        format!("{label:<12}{} ({}, {})\n", self.address, self.chain, self.path)
-    }
+#[derive(Debug, Serialize)]
+pub struct KeyAddress {
+    /// The chain's name.
+    pub chain: &'static str,
+    /// The address as its chain writes it.
+    pub address: String,
+    /// The path below the imported key.
+    pub path: String,
 }
 
 impl ImportedKey<'_> {
@@ -105,7 +105,8 @@ impl ImportedKey<'_> {
     }
 
     /// The addresses with which the old wallet starts, if they belong to child keys.
-    pub(super) fn first_addresses(&self) -> Vec<KeyAddress> {
+    #[must_use]
+    pub fn first_addresses(&self) -> Vec<KeyAddress> {
         let mut addresses = Vec::new();
         for path in &self.wallet.first_paths {
             let chain = match path.as_slice() {
@@ -122,23 +123,14 @@ impl ImportedKey<'_> {
     }
 
     /// The addresses of the key itself.
-    pub(super) fn json(&self) -> Value {
-        let object = |own: KeyAddress| json!({"chain": own.chain, "address": own.address});
-        self.addresses(&[]).into_iter().map(object).collect()
-    }
-
-    /// A line for each of the first addresses, and for each address of the key itself.
-    pub(super) fn lines(&self) -> String {
-        let mut lines: String =
-            self.first_addresses().iter().map(|first| first.line("first")).collect();
-        for own in self.addresses(&[]) {
-            lines.push_str(&format!("address     {} ({})\n", own.address, own.chain));
-        }
-        lines
+    #[must_use]
+    pub fn own_addresses(&self) -> Vec<KeyAddress> {
+        self.addresses(&[])
     }
 
     /// Finds an address at the key or at one of its first child keys.
-    pub(super) fn find(&self, expected: &str) -> Option<KeyAddress> {
+    #[must_use]
+    pub fn find(&self, expected: &str) -> Option<KeyAddress> {
         let chains = families().flat_map(|family| family.info().address_networks);
         let chains: Vec<_> = chains.copied().collect();
         let paths = self.searched_paths();
@@ -154,19 +146,20 @@ impl ImportedKey<'_> {
     }
 
     /// Explains why [`Self::find`] did not find an address.
-    pub(super) fn mismatch(&self, expected: &str) -> Fail {
+    #[must_use]
+    pub fn mismatch(&self, expected: &str) -> Error {
         let other_scheme =
             if self.purpose == Purpose::Ecdsa { Purpose::Bip340 } else { Purpose::Ecdsa };
         if (ImportedKey { purpose: other_scheme, ..*self }).find(expected).is_some() {
             let message = format!("the key matches, but {expected} needs another scheme");
-            return Fail::new(Exit::CheckFailed, message)
+            return Error::new(ErrorKind::Mismatch, message)
                 .hint(format_args!("pass --scheme {}", other_scheme.as_str()));
         }
         let subject = format!("the key matches, but {expected} is one of its");
         if let Some(address_type) = self.unsupported_type(expected)
             && let Err(refusal) = address_type.check(self.purpose, &subject)
         {
-            return Fail { exit: Exit::CheckFailed, ..refusal };
+            return Error { kind: ErrorKind::Mismatch, ..refusal };
         }
 
         let mut shown = self.first_addresses();
@@ -178,7 +171,7 @@ impl ImportedKey<'_> {
         let message = format!(
             "neither the key nor its first child keys have the address {expected}; {label} is {shown}"
         );
-        Fail::new(Exit::CheckFailed, message)
+        Error::new(ErrorKind::Mismatch, message)
             .hint(self.wallet.note.as_deref().unwrap_or(CHECK_HINT))
     }
 
@@ -236,30 +229,6 @@ impl ImportedKey<'_> {
         let child = root.derive_pub(&Secp256k1::verification_only(), &steps).ok()?;
         Some(child.public_key.serialize().to_vec())
     }
-
-    /// Asks the user to compare the address, when no expected address was given.
-    #[expect(clippy::disallowed_methods, reason = "`take` limits the read")]
-    pub(super) fn confirm(&self) -> Result<(), Fail> {
-        let asked = format!(
-            "{}Compare with the wallet that the key comes from. Type `yes` if it shows one of these: ",
-            self.lines()
-        );
-        let mut answer = String::new();
-        std::io::stderr()
-            .write_all(asked.as_bytes())
-            .and_then(|()| std::io::stdin().lock().take(1024).read_line(&mut answer).map(|_| ()))
-            .map_err(|e| Fail::failed(format_args!("failed to prompt: {e}")))?;
-        if answer.trim() == "yes" {
-            return Ok(());
-        }
-        Err(Fail::new(Exit::Interrupted, "nothing was imported")
-            .hint(format_args!("{CHECK_HINT}; --dry-run shows the address")))
-    }
-}
-
-/// Returns whether there is a terminal to prompt on.
-pub(super) fn is_interactive() -> bool {
-    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use quorate_core::id::Purpose;
 
-use crate::fail::Fail;
+use crate::Error;
 
 /// A type of Bitcoin address.
 #[derive(Clone, Copy)]
@@ -17,7 +17,7 @@ pub(super) enum AddressType {
 impl AddressType {
     /// Checks that a key of this scheme can spend from such addresses. `subject` starts the
     /// refusal, as in "the descriptor is for".
-    pub(super) fn check(self, purpose: Purpose, subject: &str) -> Result<(), Fail> {
+    pub(super) fn check(self, purpose: Purpose, subject: &str) -> Result<(), Error> {
         let (name, scheme) = match self {
             Self::Legacy => ("legacy (P2PKH)", None),
             Self::NestedSegwit => ("nested SegWit (P2SH-P2WPKH)", None),
@@ -27,11 +27,11 @@ impl AddressType {
         };
         match scheme {
             Some(scheme) if scheme == purpose => Ok(()),
-            Some(scheme) => Err(Fail::invalid(format_args!(
+            Some(scheme) => Err(Error::invalid(format_args!(
                 "{subject} {name} addresses, which need another scheme"
             ))
             .hint(format_args!("pass --scheme {}", scheme.as_str()))),
-            None => Err(Fail::invalid(format_args!(
+            None => Err(Error::invalid(format_args!(
                 "{subject} {name} addresses, which are not supported"
             ))
             .hint("move their coins with the old wallet")),

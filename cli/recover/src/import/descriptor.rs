@@ -13,7 +13,7 @@ use super::address_type::AddressType;
 use super::extended::ExtendedKey;
 use super::public_key;
 use super::secret::{self, Form, ImportedSecret};
-use crate::fail::Fail;
+use crate::Error;
 
 /// Finds the descriptors of a text, whether they stand alone, among comments or in JSON.
 pub(super) fn find_all(text: &str) -> impl Iterator<Item = &str> {
@@ -23,7 +23,7 @@ pub(super) fn find_all(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Reads the one key of the descriptors that fit the scheme.
-pub(super) fn read(text: &str, purpose: Purpose) -> Result<ImportedSecret, Fail> {
+pub(super) fn read(text: &str, purpose: Purpose) -> Result<ImportedSecret, Error> {
     let mut keys = Vec::new();
     let mut refusals = Vec::new();
     for descriptor in find_all(text) {
@@ -42,16 +42,16 @@ pub(super) fn read(text: &str, purpose: Purpose) -> Result<ImportedSecret, Fail>
         if public_key::<Secp256k1>(&other.secret)? != first_key
             || other.chain_code != imported.chain_code
         {
-            return Err(Fail::invalid("the file has descriptors of several keys")
+            return Err(Error::invalid("the file has descriptors of several keys")
                 .hint("save each descriptor in a file of its own, and import them separately"));
         }
         imported.wallet.first_paths.extend(other.wallet.first_paths);
     }
 
     imported.form = Form::Descriptor;
-    imported.wallet.note = (!refusals.is_empty()).then(|| {
-        "the file also has descriptors of other address types, which this import does not cover; keep the old wallet until their coins have moved".to_owned()
-    });
+    if !refusals.is_empty() {
+        imported.wallet.note = Some("the file also has descriptors of other address types, which this import does not cover; keep the old wallet until their coins have moved".to_owned());
+    }
     Ok(imported)
 }
 
@@ -66,12 +66,12 @@ fn address_type(descriptor: &str) -> AddressType {
 }
 
 /// Returns a key for each path of a descriptor.
-fn keys_of(descriptor: &str, purpose: Purpose) -> Result<Vec<ImportedSecret>, Fail> {
+fn keys_of(descriptor: &str, purpose: Purpose) -> Result<Vec<ImportedSecret>, Error> {
     let body = match descriptor.split_once('#') {
         None => descriptor,
         Some((body, sum)) if checksum(body).as_deref() == Some(sum) => body,
         Some(_) => {
-            return Err(Fail::invalid("the descriptor does not match its checksum")
+            return Err(Error::invalid("the descriptor does not match its checksum")
                 .hint("export it from the wallet again"));
         }
     };
@@ -88,7 +88,7 @@ fn keys_of(descriptor: &str, purpose: Purpose) -> Result<Vec<ImportedSecret>, Fa
         }
     };
     if wildcard == Wildcard::Hardened {
-        return Err(Fail::invalid(
+        return Err(Error::invalid(
             "the descriptor's addresses are hardened children, which the nodes cannot derive",
         )
         .hint("move their coins with the old wallet"));
@@ -110,8 +110,8 @@ fn keys_of(descriptor: &str, purpose: Purpose) -> Result<Vec<ImportedSecret>, Fa
     paths.iter().map(import).collect()
 }
 
-fn malformed() -> Fail {
-    Fail::invalid("the descriptor has only a public key, such as an xpub, or is damaged").hint(
+fn malformed() -> Error {
+    Error::invalid("the descriptor has only a public key, such as an xpub, or is damaged").hint(
         "export it on one line with its private key, as `bitcoin-cli listdescriptors true` does",
     )
 }

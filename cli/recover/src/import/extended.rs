@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 use super::address::{OldWallet, bitcoin_chain, chain_of_coin, custodian_paths};
 use super::address_type::AddressType;
 use super::secret::{Form, ImportedSecret};
-use crate::fail::Fail;
+use crate::Error;
 
 /// The version bytes of an `xprv`.
 const XPRV_VERSION: [u8; 4] = [0x04, 0x88, 0xad, 0xe4];
@@ -31,7 +31,7 @@ pub(super) fn read(
     text: &str,
     path: Option<&str>,
     purpose: Purpose,
-) -> Result<ImportedSecret, Fail> {
+) -> Result<ImportedSecret, Error> {
     let key = decode(text, purpose)?;
     let steps = path.map(parse_path).transpose()?.unwrap_or_default();
     let depth = usize::from(key.0.depth);
@@ -40,7 +40,7 @@ pub(super) fn read(
     if depth > 0 && path.is_some_and(|path| path.starts_with('m')) {
         let repeats_key = steps.as_ref().get(depth.saturating_sub(1)) == Some(&key.0.child_number);
         if repeats_key || steps.into_iter().any(ChildNumber::is_hardened) {
-            return Err(Fail::invalid(format_args!(
+            return Err(Error::invalid(format_args!(
                 "--path seems to start at the master key, but this extended key is already at depth {depth}"
             ))
             .hint("leave out --path, or pass only the steps below this key, without m/"));
@@ -55,7 +55,7 @@ pub(super) fn read(
     Ok(imported)
 }
 
-fn decode(text: &str, purpose: Purpose) -> Result<ExtendedKey, Fail> {
+fn decode(text: &str, purpose: Purpose) -> Result<ExtendedKey, Error> {
     let (network, address_type) = match text.get(..4) {
         Some("xprv") => (NetworkKind::Main, None),
         Some("tprv") => (NetworkKind::Test, None),
@@ -66,7 +66,7 @@ fn decode(text: &str, purpose: Purpose) -> Result<ExtendedKey, Fail> {
         Some("Yprv" | "Zprv") => (NetworkKind::Main, Some(AddressType::Script)),
         Some("Uprv" | "Vprv") => (NetworkKind::Test, Some(AddressType::Script)),
         _ => {
-            return Err(Fail::invalid(
+            return Err(Error::invalid(
                 "the file has other text before its extended private key, or the key has an unknown version",
             )
             .hint("save one xprv, zprv, tprv or vprv alone in a file"));
@@ -80,7 +80,7 @@ fn decode(text: &str, purpose: Purpose) -> Result<ExtendedKey, Fail> {
     let mut joined = Zeroizing::new(String::with_capacity(text.len()));
     joined.extend(text.split_whitespace());
     let damaged = || {
-        Fail::invalid("the extended private key is damaged, or other text follows it")
+        Error::invalid("the extended private key is damaged, or other text follows it")
             .hint("save its 111 characters alone in a file; their case matters")
     };
     let mut bytes = Zeroizing::new([0; 82]);
@@ -96,10 +96,10 @@ fn decode(text: &str, purpose: Purpose) -> Result<ExtendedKey, Fail> {
 }
 
 /// Parses the value of `--path`.
-pub(super) fn parse_path(path: &str) -> Result<DerivationPath, Fail> {
+pub(super) fn parse_path(path: &str) -> Result<DerivationPath, Error> {
     // Web pages and word processors replace the apostrophe.
     path.replace(['\u{2019}', 'H'], "'").parse().map_err(|error| {
-        Fail::invalid(format_args!("invalid path: {error}"))
+        Error::invalid(format_args!("invalid path: {error}"))
             .hint("write it as in \"m/84'/0'/0'\" or m/84h/0h/0h")
     })
 }
@@ -111,16 +111,16 @@ impl ExtendedKey {
         path: &DerivationPath,
         purpose: Purpose,
         form: Form,
-    ) -> Result<ImportedSecret, Fail> {
+    ) -> Result<ImportedSecret, Error> {
         // The library's count of the depth would overflow.
         if usize::from(self.0.depth).saturating_add(path.len()) > usize::from(u8::MAX) {
             return Err(
-                Fail::invalid("the key would be deeper than 255 steps").hint("check the path")
+                Error::invalid("the key would be deeper than 255 steps").hint("check the path")
             );
         }
         let key =
             self.0.derive_priv(&Secp256k1::signing_only(), path).map(Self).map_err(|error| {
-                Fail::invalid(format_args!("cannot derive a key at this path: {error}"))
+                Error::invalid(format_args!("cannot derive a key at this path: {error}"))
             })?;
 
         // BIP 44 and its successors have accounts at depth 3, branches at 4 and addresses at 5.

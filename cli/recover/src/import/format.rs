@@ -1,7 +1,7 @@
 //! Recognises the format of a key file, and names the formats that cannot be imported.
 
 use super::{descriptor, mnemonic};
-use crate::fail::Fail;
+use crate::Error;
 
 /// The length of the longest base58 text of a bare key. Extended keys are longer.
 const MAX_BARE_KEY: usize = 88;
@@ -17,9 +17,9 @@ pub(super) enum Format {
 }
 
 impl Format {
-    pub(super) fn of(text: &str) -> Result<Self, Fail> {
+    pub(super) fn of(text: &str) -> Result<Self, Error> {
         let refuse = |format: &str| {
-            Err(Fail::invalid(format_args!("the file is {format}, which cannot be imported")).hint(
+            Err(Error::invalid(format_args!("the file is {format}, which cannot be imported")).hint(
                 "export the private key or the mnemonic from the old wallet, or move the funds with it",
             ))
         };
@@ -54,7 +54,7 @@ impl Format {
             refuse("JSON that is neither a keystore nor a list of descriptors")
         } else if runs().filter(is_word).count() >= mnemonic::MIN_WORDS {
             mnemonic::parse(text)?;
-            Err(Fail::invalid("the file is a mnemonic")
+            Err(Error::invalid("the file is a mnemonic")
                 .hint("pass it with --mnemonic-file and --path"))
         } else {
             Ok(Self::Bare)

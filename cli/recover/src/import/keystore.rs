@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use super::public_key;
 use super::secret::{Form, ImportedSecret, bare};
-use crate::fail::Fail;
+use crate::Error;
 
 /// The bound on scrypt's `n * r * p`: four times Geth's setting, and about 1 GiB of memory.
 const MAX_SCRYPT_COST: u64 = 1 << 23;
@@ -51,13 +51,13 @@ enum Kdf {
 }
 
 /// Decrypts a keystore.
-pub(super) fn read(text: &str, passphrase: Option<&str>) -> Result<ImportedSecret, Fail> {
+pub(super) fn read(text: &str, passphrase: Option<&str>) -> Result<ImportedSecret, Error> {
     let Keystore { address, crypto } = serde_json::from_str(text).map_err(|_| unsupported())?;
     if crypto.cipher != "aes-128-ctr" || crypto.cipherparams.iv.len() > B128::len_bytes() {
         return Err(unsupported());
     }
     let passphrase = passphrase.ok_or_else(|| {
-        Fail::invalid("the file is an encrypted keystore")
+        Error::invalid("the file is an encrypted keystore")
             .hint("pass its passphrase with --passphrase-file")
     })?;
 
@@ -68,7 +68,7 @@ pub(super) fn read(text: &str, passphrase: Option<&str>) -> Result<ImportedSecre
         secret = crypto.decrypt(&canonical)?;
     }
     let mut secret = secret.ok_or_else(|| {
-        Fail::invalid("the passphrase does not open the keystore").hint("check --passphrase-file")
+        Error::invalid("the passphrase does not open the keystore").hint("check --passphrase-file")
     })?;
     let imported = bare(&mut secret, Form::Keystore);
 
@@ -76,7 +76,7 @@ pub(super) fn read(text: &str, passphrase: Option<&str>) -> Result<ImportedSecre
     if let Some(stated) = address
         && contradicts(&stated, &public_key::<Secp256k1>(&imported.secret)?)
     {
-        return Err(Fail::invalid("the keystore's key does not have the address that it states")
+        return Err(Error::invalid("the keystore's key does not have the address that it states")
             .hint("the file is damaged; use another copy"));
     }
     Ok(imported)
@@ -94,7 +94,7 @@ fn contradicts(stated: &str, public_key: &[u8]) -> bool {
 
 impl Encrypted {
     /// Returns the secret key, or `None` if the passphrase is wrong.
-    fn decrypt(&self, passphrase: &[u8]) -> Result<Option<Zeroizing<[u8; 32]>>, Fail> {
+    fn decrypt(&self, passphrase: &[u8]) -> Result<Option<Zeroizing<[u8; 32]>>, Error> {
         let derived = self.kdf.derive(passphrase)?;
         let (cipher_key, mac_key) = derived.split_at(16);
         let mut mac = Keccak256::new();
@@ -109,15 +109,15 @@ impl Encrypted {
         UnboundCipherKey::new(&AES_128, cipher_key)
             .and_then(DecryptingKey::ctr)
             .and_then(|key| key.decrypt(secret.as_mut_slice(), iv).map(|_| ()))
-            .map_err(|_| Fail::failed("failed to decrypt the keystore"))?;
+            .map_err(|_| Error::internal("failed to decrypt the keystore"))?;
         Ok(Some(secret))
     }
 }
 
 impl Kdf {
-    fn derive(&self, passphrase: &[u8]) -> Result<Zeroizing<[u8; 32]>, Fail> {
+    fn derive(&self, passphrase: &[u8]) -> Result<Zeroizing<[u8; 32]>, Error> {
         let too_costly = |bound: String| {
-            Fail::invalid(format_args!("the keystore's key derivation is too costly: {bound}"))
+            Error::invalid(format_args!("the keystore's key derivation is too costly: {bound}"))
                 .hint("export the key again with the wallet's standard settings")
         };
 
@@ -130,7 +130,7 @@ impl Kdf {
                 let log_n = u8::try_from(n.ilog2()).map_err(|_| unsupported())?;
                 let params = scrypt::Params::new(log_n, *r, *p).map_err(|_| unsupported())?;
                 scrypt::scrypt(passphrase, salt, &params, derived.as_mut_slice())
-                    .map_err(Fail::failed)?;
+                    .map_err(Error::internal)?;
             }
             Self::Pbkdf2 { c, prf, salt } if prf == "hmac-sha256" => {
                 if c.get() > MAX_ITERATIONS {
@@ -145,8 +145,8 @@ impl Kdf {
     }
 }
 
-fn unsupported() -> Fail {
-    Fail::invalid(
+fn unsupported() -> Error {
+    Error::invalid(
         "the keystore is damaged, or is not of version 3 with aes-128-ctr and scrypt or PBKDF2",
     )
     .hint("export the key from the wallet again, as a keystore or in hexadecimal")

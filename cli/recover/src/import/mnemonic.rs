@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 
 use super::extended::{ExtendedKey, parse_path};
 use super::secret::{self, Form, ImportedSecret};
-use crate::fail::Fail;
+use crate::Error;
 
 /// The number of words in the shortest mnemonic.
 pub(super) const MIN_WORDS: usize = 12;
@@ -25,12 +25,15 @@ pub(super) const MIN_WORDS: usize = 12;
 const MIN_KEY_LENGTH: usize = 32;
 
 /// Derives the key at a path.
-pub(super) fn read(
+///
+/// # Errors
+/// The words are not an English BIP 39 mnemonic, or the path does not fit the scheme.
+pub fn read_mnemonic(
     text: &str,
     passphrase: &str,
     path: &str,
     purpose: Purpose,
-) -> Result<ImportedSecret, Fail> {
+) -> Result<ImportedSecret, Error> {
     let mnemonic = parse(text)?;
     let path = parse_path(path)?;
 
@@ -43,28 +46,28 @@ pub(super) fn read(
     if purpose == Purpose::Ed25519 {
         return slip10(seed.as_slice(), &path);
     }
-    let master = Xpriv::new_master(NetworkKind::Main, seed.as_slice()).map_err(Fail::invalid)?;
+    let master = Xpriv::new_master(NetworkKind::Main, seed.as_slice()).map_err(Error::invalid)?;
     ExtendedKey(master).import_at(&path, purpose, Form::Mnemonic)
 }
 
 /// Derives an Ed25519 key. Its chain code is dropped, because it serves only hardened steps.
-fn slip10(seed: &[u8], path: &DerivationPath) -> Result<ImportedSecret, Fail> {
+fn slip10(seed: &[u8], path: &DerivationPath) -> Result<ImportedSecret, Error> {
     let path: HardenedDerivationPath =
         format!("m/{path}").trim_end_matches('/').parse().map_err(|_| {
-            Fail::invalid("every step of an ed25519 key's path must be hardened (SLIP-10)").hint(
+            Error::invalid("every step of an ed25519 key's path must be hardened (SLIP-10)").hint(
                 "Solana wallets use m/44'/501'/0'/0'; for Bitcoin, Ethereum or Tron, pass --scheme ecdsa or bip340",
             )
         })?;
     let key = ExtendedPrivateKey::<Ed25519Curve<Ed25519DalekBackend>>::new_slip10(seed)
         .and_then(|master| master.derive_slip10_path(&path))
-        .map_err(Fail::invalid)?;
+        .map_err(Error::invalid)?;
     Ok(ImportedSecret { form: Form::Mnemonic, ..secret::seed(key.to_bytes().as_slice())? })
 }
 
 /// Parses typed words, and names the other kinds of word list.
-pub(super) fn parse(text: &str) -> Result<Mnemonic, Fail> {
+pub(super) fn parse(text: &str) -> Result<Mnemonic, Error> {
     if text.split(|c: char| !c.is_ascii_alphanumeric()).any(|run| run.len() >= MIN_KEY_LENGTH) {
-        return Err(Fail::invalid("the file seems to hold a key, not only a mnemonic")
+        return Err(Error::invalid("the file seems to hold a key, not only a mnemonic")
             .hint("pass a key, a descriptor or a keystore with --secret-file"));
     }
     let typed = typed_words::split(text, MIN_WORDS)
@@ -73,7 +76,7 @@ pub(super) fn parse(text: &str) -> Result<Mnemonic, Fail> {
     let count = typed.len();
     let unknown = typed.iter().position(|word| typed_words::look_up(word).is_none());
     if matches!(count, 20 | 33) && unknown.is_some() {
-        return Err(Fail::invalid(format_args!(
+        return Err(Error::invalid(format_args!(
             "these {count} words seem to be a SLIP-39 share, which is not supported"
         ))
         .hint("move the funds with the old wallet, or recover its xprv and pass that with --secret-file"));
@@ -113,6 +116,6 @@ fn is_electrum_seed(phrase: &str) -> bool {
     matches!(tag.as_ref(), [0x01, ..] | [0x10, 0x00..=0x2f, ..])
 }
 
-fn invalid(cause: impl std::fmt::Display) -> Fail {
-    Fail::invalid(format_args!("invalid mnemonic: {cause}"))
+fn invalid(cause: impl std::fmt::Display) -> Error {
+    Error::invalid(format_args!("invalid mnemonic: {cause}"))
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, path::Path};
 use quorate_formats::address_book::table::{Row, Table};
 use quorate_policy::{chain::Address, solana::TokenProgram};
 
-use crate::{bounded, fail::Fail, verbs::backup::recover::wallet::RecoveredWallet};
+use crate::{Error, RecoveredWallet, input};
 
 /// The columns, in order. A file with only SOL may end after the second.
 const COLUMNS: [&str; 5] = ["address", "amount", "mint", "decimals", "program"];
@@ -16,19 +16,22 @@ const MAX_ROWS: usize = 1000;
 const MAX_FILE: u64 = 1 << 20;
 
 /// The whole balance of one asset at one address of the wallet.
-pub(in crate::verbs::backup::recover) struct Balance {
+#[derive(Debug)]
+pub struct Balance {
     pub(super) line: usize,
-    pub(in crate::verbs::backup::recover) owner: Address,
+    /// The address of the wallet that holds it.
+    pub owner: Address,
     /// In lamports, or in the token's base units.
     pub(super) amount: u64,
     /// `None` for SOL.
-    pub(in crate::verbs::backup::recover) token: Option<Token>,
+    pub token: Option<Token>,
 }
 
 /// A token, with the facts that a transfer must state.
-#[derive(Clone, Copy)]
-pub(in crate::verbs::backup::recover) struct Token {
-    pub(in crate::verbs::backup::recover) mint: Address,
+#[derive(Clone, Copy, Debug)]
+pub struct Token {
+    /// The token's mint.
+    pub mint: Address,
     pub(super) decimals: u8,
     pub(super) program: TokenProgram,
 }
@@ -43,18 +46,19 @@ pub(super) fn base58(name: &str, text: &str) -> Result<[u8; 32], String> {
     }
 }
 
-pub(in crate::verbs::backup::recover) fn read(
-    path: &Path,
-    wallet: &RecoveredWallet,
-) -> Result<Vec<Balance>, Fail> {
+/// Reads the balances of a wallet.
+///
+/// # Errors
+/// A row is malformed, repeated, or for an address outside the wallet.
+pub fn read(path: &Path, wallet: &RecoveredWallet) -> Result<Vec<Balance>, Error> {
     let invalid = |cause: &dyn std::fmt::Display| {
-        Fail::invalid(format_args!("{}: {cause}", path.display())).hint(format_args!(
+        Error::invalid(format_args!("{}: {cause}", path.display())).hint(format_args!(
             "write the heading {}, then one row for each balance; for SOL, leave the last three cells empty",
             COLUMNS.join(",")
         ))
     };
 
-    let table = Table::read(&bounded::read(path, MAX_FILE)?, MAX_ROWS + 1);
+    let table = Table::read(&input::read(path, MAX_FILE)?, MAX_ROWS + 1);
     let table = table.map_err(|error| invalid(&error))?;
     let mut rows = table.rows();
     let is_heading = |row: Row<'_>| {
@@ -65,7 +69,8 @@ pub(in crate::verbs::backup::recover) fn read(
         return Err(invalid(&"the first row is not the heading"));
     }
 
-    let (mut balances, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut balances = Vec::new();
+    let mut seen = BTreeSet::new();
     for row in rows {
         let invalid = |cause: &str| invalid(&format_args!("line {}: {cause}", row.line));
         let balance = parse(&row).map_err(|cause| invalid(&cause))?;

@@ -29,10 +29,11 @@ pub(super) fn compile(
         }
     }
     is_writable.retain(|address, _| !signers.contains(address));
+
     let (writable, readonly): (Vec<_>, Vec<_>) = is_writable.into_iter().partition(|(_, is)| *is);
     let others = writable.iter().chain(&readonly).map(|(address, _)| address);
     let accounts: Vec<&Address> = signers.iter().chain(others).collect();
-    let index = |address: &Address| short(accounts.iter().position(|it| *it == address)?);
+    let index = |address: &Address| short(accounts.iter().position(|account| *account == address)?);
 
     let mut bytes = vec![short(signers.len())?, 0, short(readonly.len())?, short(accounts.len())?];
     for account in &accounts {
@@ -53,8 +54,11 @@ pub(super) fn compile(
 
 /// Returns the required signers of a legacy or version 0 message that fits a packet.
 pub(super) fn signers(message: &[u8]) -> Option<&[[u8; 32]]> {
+    if message.len() > MAX_MESSAGE {
+        return None;
+    }
     let body = message.strip_prefix(&[VERSION_0]).unwrap_or(message);
     let [required @ 1..0x80, _, _, count @ 1..0x80, rest @ ..] = body else { return None };
     let accounts = rest.as_chunks().0.get(..usize::from(*count))?;
-    accounts.get(..usize::from(*required)).filter(|_| message.len() <= MAX_MESSAGE)
+    accounts.get(..usize::from(*required))
 }

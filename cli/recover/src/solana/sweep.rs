@@ -9,6 +9,7 @@ use std::path::Path;
 use ed25519_dalek::VerifyingKey;
 use quorate_policy::{
     chain::Address,
+    pasted::PastedAddress,
     solana::{
         LAMPORTS_PER_SIGNATURE, TokenProgram, associated_token_account,
         build::{Account, Instruction, TokenTransfer},
@@ -20,10 +21,7 @@ use super::{
     balances::{self, Balance, Token, base58},
     message,
 };
-use crate::{
-    args::recover::SolanaSigningArgs, fail::Fail, recipient::read_recipient,
-    verbs::backup::recover::wallet::RecoveredWallet,
-};
+use crate::{Error, RecoveredWallet};
 
 /// The least balance with which an account can pay a fee: it must keep the rent-exempt balance of
 /// an account without data, 890,880 lamports.
@@ -48,41 +46,62 @@ struct SweepTerms {
     nonce_account: Option<Address>,
 }
 
-pub(super) fn plan<'a>(
+/// A sweep as the user states it, with addresses as they were pasted.
+#[derive(Debug)]
+pub struct SweepRequest<'a> {
+    /// The CSV file of the balances.
+    pub balances: &'a Path,
+    /// The wallet that receives them.
+    pub to: &'a str,
+    /// Whether `to` may be an address for which no key can sign, such as a multisig's vault.
+    pub allow_program_address: bool,
+    /// A recent blockhash, or the value of the nonce account.
+    pub blockhash: &'a str,
+    /// A durable nonce account whose authority is the main address.
+    pub nonce_account: Option<&'a str>,
+}
+
+/// Builds the transactions that move the balances.
+///
+/// # Errors
+/// An input is malformed, the recipient would lose the funds, or the fees cannot be paid.
+pub fn sweep<'a>(
     wallet: &'a RecoveredWallet,
-    path: &Path,
-    args: &SolanaSigningArgs,
-) -> Result<Vec<UnsignedTransaction<'a>>, Fail> {
-    let parse = |name: &str, text: Option<&str>| {
-        base58(name, text.unwrap_or_default()).map_err(|e| Fail::invalid(e).hint("copy it again"))
+    request: &SweepRequest<'_>,
+) -> Result<Vec<UnsignedTransaction<'a>>, Error> {
+    let parse = |name: &str, text: &str| {
+        base58(name, text).map_err(|e| Error::invalid(e).hint("copy it again"))
     };
-    let address = |name: &str, text: Option<&str>| parse(name, text).map(Address::from_bytes);
-    let nonce_account = args.nonce_account.as_deref();
+    let address = |name: &str, text: &str| parse(name, text).map(Address::from_bytes);
+    let to = PastedAddress::parse(request.to).and_then(|to| to.recipient(wallet.chain, None));
     let terms = SweepTerms {
-        main: address("the main address", Some(&wallet.main.address))?,
-        to: read_recipient(args.to.as_deref().unwrap_or_default(), wallet.chain, None)?,
-        blockhash: parse("--blockhash", args.blockhash.as_deref())?,
-        nonce_account: nonce_account.map(|it| address("--nonce-account", Some(it))).transpose()?,
+        main: address("the main address", &wallet.main.address)?,
+        to: to.map_err(|cause| Error::invalid(format_args!("--to {cause}")))?,
+        blockhash: parse("--blockhash", request.blockhash)?,
+        nonce_account: request
+            .nonce_account
+            .map(|text| address("--nonce-account", text))
+            .transpose()?,
     };
 
     if wallet.find(&terms.to.to_string()).is_some() {
-        return Err(Fail::invalid("--to is an address of the wallet that is being recovered")
+        return Err(Error::invalid("--to is an address of the wallet that is being recovered")
             .hint("pass the address of a wallet with a new key"));
     }
     if DEAD_ENDS.contains(&terms.to.to_string().as_str()) {
-        return Err(Fail::invalid(format_args!("funds that are sent to {} are lost", terms.to))
+        return Err(Error::invalid(format_args!("funds that are sent to {} are lost", terms.to))
             .hint("pass the address of a wallet"));
     }
-    if !args.allow_program_address && !has_secret_key(terms.to) {
-        return Err(Fail::invalid(format_args!(
+    if !request.allow_program_address && !has_secret_key(terms.to) {
+        return Err(Error::invalid(format_args!(
             "no key can sign for {}; it may be mistyped, or a token account",
             terms.to
         ))
         .hint("copy the wallet's address again; for the vault of a program, pass --allow-program-address"));
     }
 
-    let balances = balances::read(path, wallet)?;
-    terms.check(path, &balances)?;
+    let balances = balances::read(request.balances, wallet)?;
+    terms.check(request.balances, &balances)?;
 
     let build = |(number, balance): (usize, &Balance)| {
         let file = format!("transaction-{number}.json");
@@ -90,7 +109,10 @@ pub(super) fn plan<'a>(
             UnsignedTransaction::new(wallet, file, summary, message)
         });
         transaction.ok_or_else(|| {
-            Fail::failed(format_args!("failed to build the transaction of line {}", balance.line))
+            Error::internal(format_args!(
+                "failed to build the transaction of line {}",
+                balance.line
+            ))
         })
     };
     (1..).zip(&balances).map(build).collect()
@@ -109,23 +131,25 @@ impl SweepTerms {
         if can_pay && self.nonce_account.is_none() { balance.owner } else { self.main }
     }
 
-    fn check(&self, path: &Path, balances: &[Balance]) -> Result<(), Fail> {
+    fn check(&self, path: &Path, balances: &[Balance]) -> Result<(), Error> {
         let invalid = |balance: &Balance, cause: &str| {
-            Fail::invalid(format_args!("{}: line {}: {cause}", path.display(), balance.line))
+            Error::invalid(format_args!("{}: line {}: {cause}", path.display(), balance.line))
         };
 
         if let (Some(_), [_, second, ..]) = (self.nonce_account, balances) {
             return Err(invalid(second, "a durable nonce is valid for only one transaction")
                 .hint("sweep one row in each run, or use a recent blockhash"));
         }
-        let is_to_mint = |it: &&Balance| it.token.is_some_and(|token| token.mint == self.to);
+        let is_to_mint =
+            |balance: &&Balance| balance.token.is_some_and(|token| token.mint == self.to);
         if let Some(balance) = balances.iter().find(is_to_mint) {
             return Err(invalid(balance, "--to is the mint of this token")
                 .hint("pass the address of a wallet; funds that are sent to a mint are lost"));
         }
 
-        let paid_by_main = balances.iter().filter(|it| self.payer(it) == self.main).count();
-        for balance in balances.iter().filter(|it| it.token.is_none()) {
+        let paid_by_main =
+            balances.iter().filter(|balance| self.payer(balance) == self.main).count();
+        for balance in balances.iter().filter(|balance| balance.token.is_none()) {
             let is_main = balance.owner == self.main;
             if balance.amount == 0 || (is_main && balance.amount < MIN_PAYER_BALANCE) {
                 return Err(invalid(balance, "the balance is too low to sweep")
@@ -141,8 +165,11 @@ impl SweepTerms {
 
     /// Returns the summary and the message of one balance.
     fn message(&self, balance: &Balance) -> Option<(String, Vec<u8>)> {
-        let (payer, owner, to) = (self.payer(balance), balance.owner, self.to);
-        let advance = self.nonce_account.map(|it| Instruction::advance_nonce(it, self.main));
+        let payer = self.payer(balance);
+        let owner = balance.owner;
+        let to = self.to;
+        let advance =
+            self.nonce_account.map(|account| Instruction::advance_nonce(account, self.main));
         let mut instructions = Vec::from_iter(advance);
         let moved = if let Some(token) = balance.token {
             instructions.extend(self.token_instructions(balance, token)?);
@@ -153,6 +180,7 @@ impl SweepTerms {
             instructions.push(Instruction::transfer(owner, to, lamports));
             format!("{lamports} lamports")
         };
+
         let mut signers = vec![payer, owner];
         signers.dedup();
         let message = message::compile(&signers, &instructions, &self.blockhash)?;
@@ -161,7 +189,8 @@ impl SweepTerms {
 
     /// Moves the tokens, and closes their account so that its rent moves too.
     fn token_instructions(&self, balance: &Balance, token: Token) -> Option<Vec<Instruction>> {
-        let (Token { mint, decimals, program }, owner) = (token, balance.owner);
+        let Token { mint, decimals, program } = token;
+        let owner = balance.owner;
         let from = associated_token_account(&owner, &mint, program)?;
         let to = associated_token_account(&self.to, &mint, program)?;
         let open = Instruction::open_token_account(self.main, self.to, mint, program)?;

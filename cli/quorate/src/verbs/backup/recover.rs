@@ -1,61 +1,45 @@
 //! `quorate backup recover`: rebuilds a whole key offline, for use outside Quorate.
-//!
-//! A secret is written or used only after it has been checked against the public key of its
-//! address. The output directory is complete or absent.
-
-mod backups;
-mod descriptors;
-mod directory;
-mod exit_kit;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(in crate::verbs) mod fuzzing;
-mod key;
-mod keystore;
-mod location;
-mod policies;
-mod solana;
-mod source;
-mod wallet;
 
 use std::path::Path;
 
-use quorate_core::id::Purpose;
-use quorate_policy::chain::{Chain, Family, implementation};
-use serde_json::json;
-use zeroize::Zeroizing;
-
-use self::{
-    directory::SecretDirectory, key::RecoveredKey, location::WalletLocation,
-    wallet::RecoveredWallet,
+use quorate_policy::chain::Family;
+use quorate_recover::{
+    RecoveredKey, RecoveredWallet, Reporter, Task, WalletLocation, WalletQuery, backups, exit_kit,
+    export, files, input,
+    solana::{self, SweepRequest, UnsignedTransaction},
 };
+use serde_json::json;
+
+use super::join_pages;
 use crate::{
-    args::recover::BackupRecoverArgs,
+    args::recover::{BackupRecoverArgs, SolanaSigningArgs},
     fail::{Exit, Fail},
-    output::{Output, Reply},
+    output::{Output, Progress, Reply},
 };
 
 const WARNING: &str = "WARNING: the whole key is now in one place. Anyone who gets this command's input files, or a secret that it writes, can sign alone, outside every policy and limit. Move the funds of every wallet of this key, then destroy the files.";
 
-pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<Reply, Fail> {
+pub(super) fn run(output: Output, args: &BackupRecoverArgs) -> Result<Reply, Fail> {
     quorate_node_cli::store::forbid_core_files()?;
-    let location = WalletLocation::resolve(output, args)?;
+    let terminal = Terminal(output);
+    let location = locate(&terminal, args)?;
     let is_solana = location.chain.family() == Family::Solana;
     if !is_solana && (args.solana.balances.is_some() || args.solana.message_file.is_some()) {
         return Err(Fail::new(Exit::Usage, "--balances and --message-file are for Solana only")
             .hint("leave them out; on other chains, your wallet software signs"));
     }
     location.check_children()?;
-    let out = args.out.as_deref().filter(|_| !args.dry_run);
-    out.map(directory::check_absent).transpose()?;
+    let out = if args.dry_run { None } else { args.out.as_deref() };
+    if let Some(out) = out {
+        files::check_absent(out)?;
+    }
 
-    let key = source::read(output, args, location.key.as_deref())?;
-    location.check_attesters(&key.package)?;
-    let wallet = RecoveredWallet::derive(output, &key, &location)?;
-    check_expected_address(output, &key, &wallet, location.chain, args)?;
-    let transactions = if is_solana { solana::plan(&wallet, args)? } else { Vec::new() };
+    let key = rebuild(&terminal, args, location.key.as_deref())?;
+    let wallet = RecoveredWallet::new(&terminal, &key, &location, args.expect_address.as_deref())?;
+    let transactions = solana_transactions(&wallet, &args.solana)?;
     output.must_see(WARNING);
 
-    let package = &key.package;
+    let package = key.package();
     let public_key = hex::encode(package.public_key());
     let mut human = format!(
         "key id      {}\npublic key  {public_key}\naddress     {} ({}, {})\n",
@@ -75,30 +59,17 @@ pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<
     match out {
         None => human.push_str("the key was rebuilt and checked; nothing was written"),
         Some(out) => {
-            let directory = SecretDirectory::create(out)?;
-            directory.write("addresses.csv", wallet.to_csv().as_bytes())?;
-            let contents = match location.chain {
-                Chain::Bitcoin(network) => {
-                    descriptors::write(&directory, &key, network, &location)?
-                }
-                _ if is_solana => solana::write(&directory, &key, &transactions)?,
-                chain if !implementation(chain.family()).decodes_effects() => {
-                    write_secret(&directory, &key, &wallet)?
-                }
-                _ if package.purpose() == Purpose::Ecdsa => {
-                    keystore::write(output, &directory, &key, &wallet)?
-                }
-                chain => return Err(Fail::invalid(format_args!("{chain} has no wallet format"))),
-            };
-            directory.keep()?;
+            let contents = files::write(&terminal, out, &key, &location, &wallet, &transactions)?;
             human.push_str(&format!(
                 "\nwrote {}:\n  addresses.csv       the main and deposit addresses, with their paths\n{contents}",
                 out.display()
             ));
         }
     }
-    let transactions =
-        transactions.iter().map(|it| json!({"file": it.file, "summary": it.summary}));
+
+    let transactions = transactions
+        .iter()
+        .map(|transaction| json!({"file": transaction.file, "summary": transaction.summary}));
     let json = json!({
         "key_id": package.key_id().to_string(), "public_key": public_key,
         "epoch": package.epoch().0, "chain": location.chain.to_string(), "path": location.path.to_string(),
@@ -110,66 +81,100 @@ pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<
     Ok(Reply::new(human, json))
 }
 
-/// Writes the bare secret of an opaque wallet, for which no wallet software is known.
-fn write_secret(
-    directory: &SecretDirectory,
-    key: &RecoveredKey,
-    wallet: &RecoveredWallet,
-) -> Result<&'static str, Fail> {
-    let mut digits = Zeroizing::new([0; 64]);
-    hex::encode_to_slice(key.secret_at(&wallet.main.path)?.as_slice(), digits.as_mut_slice())
-        .map_err(Fail::failed)?;
-    directory.write("secret.txt", digits.as_slice())?;
-    Ok(
-        "  secret.txt          the secret scalar in hexadecimal; for Ed25519 it is little-endian, and not a seed",
-    )
+fn locate(terminal: &Terminal, args: &BackupRecoverArgs) -> Result<WalletLocation, Fail> {
+    let children = args.children.clone();
+    let max_change_index = args.max_change_index;
+    match (&args.wallet, args.chain, args.path.clone()) {
+        (Some(name), ..) => {
+            let has_expected_address = args.expect_address.is_some();
+            let query = WalletQuery { name, children, max_change_index, has_expected_address };
+            Ok(WalletLocation::from_records(terminal, &args.files, query)?)
+        }
+        (None, Some(chain), Some(path)) => {
+            Ok(WalletLocation::new(args.key.clone(), chain, path, children, max_change_index))
+        }
+        (None, ..) => Err(Fail::new(Exit::Usage, "no wallet was named")
+            .hint("pass --wallet, or --chain and --path")),
+    }
 }
 
-/// Checks `--expect-address`. The public key does not cover the chain code, so child keys also need
-/// a confirmed chain code: from the source, or from the expected address of a child.
-fn check_expected_address(
-    output: Output,
-    key: &RecoveredKey,
-    wallet: &RecoveredWallet,
-    chain: Chain,
+/// Rebuilds the key from the source that the command line names. `wanted` selects one among the
+/// backups.
+fn rebuild(
+    terminal: &Terminal,
     args: &BackupRecoverArgs,
-) -> Result<(), Fail> {
-    let (source, hint) = if args.exit_kit.is_some() {
-        (
-            "an exit kit",
-            "compare --chain, --path and --children with the wallet's application; if they match, use another copy of the kit",
-        )
-    } else {
-        (
-            "an export",
-            "compare the key, --chain, --path and --children with the wallet in the policy",
-        )
-    };
+    wanted: Option<&str>,
+) -> Result<RecoveredKey, Fail> {
+    let package = args.package.as_deref().map(input::read_package).transpose()?;
+    if let (Some(path), Some(package)) = (&args.secret_file, &package) {
+        return Ok(input::read_secret(path, package.clone())?);
+    }
 
-    let find = |expected: &str| {
-        wallet.find(expected.trim()).ok_or_else(|| {
-            let main = &wallet.main.address;
-            let message = format!(
-                "--expect-address is not an address of this wallet, whose main address is {main}"
-            );
-            Fail::new(Exit::CheckFailed, message).hint(hint)
+    let files =
+        args.recovery_keys.iter().map(|path| input::read_recovery_key(path, &args.passphrases));
+    let exit_key = args.exit_key.iter().map(|path| exit_kit::read_key(path, &args.passphrases));
+    // The capacity suffices, so that growing leaves no copy of a secret behind.
+    let mut recovery_keys = Vec::with_capacity(args.recovery_keys.len().saturating_add(2));
+    for key in files.chain(exit_key) {
+        recovery_keys.push(key?);
+    }
+    if !args.parts.is_empty() {
+        recovery_keys.push(join_pages(terminal.0, &args.parts)?);
+    }
+
+    let mut key = match (&args.export, &args.exit_kit) {
+        (Some(path), _) => export::recover(path, &recovery_keys)?,
+        (None, Some(path)) => exit_kit::open(path, &recovery_keys)?,
+        (None, None) => backups::recover(terminal, &args.files, wanted, &recovery_keys)?,
+    };
+    if let Some(package) = &package {
+        key.confirm(package)?;
+    }
+    Ok(key)
+}
+
+fn solana_transactions<'a>(
+    wallet: &'a RecoveredWallet,
+    args: &SolanaSigningArgs,
+) -> Result<Vec<UnsignedTransaction<'a>>, Fail> {
+    match (&args.balances, &args.message_file) {
+        (Some(balances), _) => {
+            let request = SweepRequest {
+                balances,
+                to: args.to.as_deref().unwrap_or_default(),
+                allow_program_address: args.allow_program_address,
+                blockhash: args.blockhash.as_deref().unwrap_or_default(),
+                nonce_account: args.nonce_account.as_deref(),
+            };
+            Ok(solana::sweep(wallet, &request)?)
+        }
+        (None, Some(path)) => Ok(vec![solana::read_message(wallet, path)?]),
+        (None, None) => Ok(Vec::new()),
+    }
+}
+
+/// Shows a recovery's reports on standard error.
+struct Terminal(Output);
+
+impl Reporter for Terminal {
+    fn warn(&self, text: &str) {
+        self.0.must_see(text);
+    }
+
+    fn note(&self, text: &str) {
+        self.0.note(text);
+    }
+
+    fn begin(&self, name: &str, steps: Option<u64>) -> Box<dyn Task> {
+        Box::new(match steps {
+            Some(steps) => Progress::bar(self.0, steps, name),
+            None => Progress::spinner(self.0, name),
         })
-    };
-    let found = args.expect_address.as_deref().map(find).transpose()?;
-    if key.has_confirmed_chain_code || found.is_some_and(|it| !it.path.indices().is_empty()) {
-        return Ok(());
     }
+}
 
-    let cause =
-        format!("{source} does not authenticate the chain code, from which child keys are derived");
-    if wallet.accounts().any(|account| !account.path.indices().is_empty()) {
-        return Err(Fail::new(Exit::Usage, cause)
-            .hint("pass --expect-address with a known address of the wallet whose path is not m"));
+impl Task for Progress {
+    fn step(&self) {
+        Self::step(self);
     }
-    if chain.family() == Family::Bitcoin {
-        output.must_see(&format!(
-            "note: {cause}; to check the receiving and change addresses, pass --children m/0/0-999 and one of them as --expect-address"
-        ));
-    }
-    Ok(())
 }

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{Client, PublicKey, Review};
+use quorate_evidence::receipt::{Roster, is_key_confirmed};
 use quorate_policy::{
     chain::{Address, Asset, Chain, implementation, token_accounts, token_address},
     document::{Document, PolicyHash, Wallet, units::format::network_unit},
@@ -14,8 +15,6 @@ use quorate_policy::{
     transaction::Transfer,
 };
 use quorate_proto::keys::DerivationPath;
-
-use crate::receipt::{Roster, is_key_confirmed};
 
 /// The names for one request.
 #[derive(Debug, Default)]

@@ -1,21 +1,15 @@
 //! `quorate key export`, the emergency exit. Approvers order it, two operators of each node
 //! consent, and the holder of the recovery key reconstructs the key offline.
 
-mod file;
-
-use std::path::Path;
-
 use quorate_client::ceremony;
 use quorate_core::identity::IdentityKey;
 use quorate_node_cli::{backup::recovery, config::ConfigFile};
 use quorate_policy::governance::KeyOperation;
-use quorate_proto::v1::OrderStatus;
+use quorate_recover::export::{EncryptedExport, ExportFile, export_of};
 use quorate_signer_node::export::consent_file;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-pub(in crate::verbs) use self::file::EncryptedExport;
-use self::file::{ExportFile, exportation, names};
 use crate::{
     args::{KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs, KeyExportOpenArgs},
     bounded,
@@ -36,8 +30,8 @@ pub(super) async fn begin(context: &Context, args: &KeyExportArgs) -> Result<Rep
     let client = context.connect("operator").await?;
     let key = client.key(&args.key).await?;
     context.output.must_see(WARNING);
-    let matter = ceremony::draft_export(&key, recipient, &args.reason)?;
-    order::place(context, &client, &KeyOperation::Export(matter), &args.order).await
+    let export = ceremony::draft_export(&key, recipient, &args.reason)?;
+    order::place(context, &client, &KeyOperation::Export(export), &args.order).await
 }
 
 /// Writes one operator's consent, for one node and one order, to the node's consent directory.
@@ -51,7 +45,7 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
         .map_err(Fail::invalid)?
         .node_id();
 
-    let matter = match &args.statement {
+    let operation = match &args.statement {
         Some(path) => KeyOperation::of(people::read_statement(path)?.statement())
             .ok_or_else(|| Fail::invalid("the statement is not a key operation"))?,
         None => {
@@ -61,9 +55,8 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
         }
     };
 
-    let shown = matter.clone();
-    let matter = exportation(matter)?;
-    order::read_out(context, &shown);
+    let export = export_of(operation.clone())?;
+    order::read_out(context, &operation);
     context.output.must_see(WARNING);
 
     let key = people::read_key(&args.operator_key)?;
@@ -77,8 +70,8 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
         .hint("operators are listed in `export_operators`"));
     }
 
-    let request = hex::encode(matter.request);
-    let path = config.export_consents.join(consent_file(&matter.request, &operator));
+    let request = hex::encode(export.request);
+    let path = config.export_consents.join(consent_file(&export.request, &operator));
     if args.dry_run {
         let human = format!("nothing was written; the consent goes to {}", path.display());
         return Ok(Reply::new(human, json!({"dry_run": true, "order": request, "file": path})));
@@ -86,7 +79,7 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
 
     terminal::confirm(args.yes, "export")?;
     let seed = Zeroizing::new(key.to_bytes());
-    let digest = matter.consent_digest(cluster.cluster_id.as_str(), node.as_bytes());
+    let digest = export.consent_digest(cluster.cluster_id.as_str(), node.as_bytes());
     let signature = IdentityKey::from_seed(seed).sign(&digest);
     write_public(&path, format!("{}\n", hex::encode(signature)).as_bytes())?;
 
@@ -100,27 +93,19 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
 /// Writes the nodes' encrypted shares to one file, for the machine with the recovery key.
 pub(super) async fn fetch(context: &Context, args: &KeyExportFetchArgs) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
-    let found: OrderStatus = order::find(&client, &args.order).await?;
-    let matter = exportation(ceremony::matter(&found)?)?;
-    let key = client.key(&matter.key.name).await?;
+    let found = order::find(&client, &args.order).await?;
+    let export = export_of(ceremony::matter(&found)?)?;
+    let key = client.key(&export.key.name).await?;
     if found.exported.is_empty() {
         return Err(Fail::new(Exit::Waiting, "no node has released its share yet")
             .hint("`quorate proposal show` shows what each node is waiting for"));
     }
-    let gifts = ExportFile {
-        schema: 1,
-        statement: found.statements.first().map(hex::encode).unwrap_or_default(),
-        package: hex::encode(&key.public_package),
-        gifts: found.exported.iter().map(|one| hex::encode(&one.sealed)).collect(),
-    };
-    let text = serde_json::to_vec_pretty(&gifts).map_err(Fail::failed)?;
-    write_new(&args.out, &text)?;
-    let human = format!(
-        "wrote the encrypted shares of {} nodes to {}",
-        gifts.gifts.len(),
-        args.out.display()
-    );
-    let json = json!({"file": args.out, "gifts": gifts.gifts.len(), "state": found.state});
+
+    let file = ExportFile::new(&found, &key.public_package);
+    write_new(&args.out, &serde_json::to_vec_pretty(&file).map_err(Fail::failed)?)?;
+    let shares = found.exported.len();
+    let human = format!("wrote the encrypted shares of {shares} nodes to {}", args.out.display());
+    let json = json!({"file": args.out, "gifts": shares, "state": found.state});
     Ok(Reply::new(human, json))
 }
 
@@ -128,7 +113,7 @@ pub(super) async fn fetch(context: &Context, args: &KeyExportFetchArgs) -> Resul
 pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<Reply, Fail> {
     let export = EncryptedExport::read(&args.file)?;
     let opened = export.open(&recovery::read(&args.recovery_key, args.passphrase.as_deref())?)?;
-    let EncryptedExport { matter, package, .. } = export;
+    let exported_key = &export.order.key;
 
     context.output.must_see(WARNING);
     let text = Zeroizing::new(format!(
@@ -139,23 +124,24 @@ pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<R
         people::write_secret(&args.out, text.as_bytes())?;
     }
 
-    let refused = names(&opened.refused, &package);
-    let public_key = hex::encode(package.public_key());
-    let mut human = format!("key         {}\npublic key  {public_key}\n", matter.key.name);
+    let refused = export.describe_refused(&opened.refused);
+    let public_key = hex::encode(export.package.public_key());
+    let mut human = format!("key         {}\npublic key  {public_key}\n", exported_key.name);
     for line in &refused {
         human.push_str(&format!("refused     {line}\n"));
     }
-    human.push_str(&match args.dry_run {
-        true => "nothing was written; the key can be reconstructed".to_owned(),
-        false => format!(
+    if args.dry_run {
+        human.push_str("nothing was written; the key can be reconstructed");
+    } else {
+        human.push_str(&format!(
             "the secret is in {}; `quorate backup recover --export` writes files for wallets",
             args.out.display()
-        ),
-    });
+        ));
+    }
 
-    let file: Option<&Path> = (!args.dry_run).then_some(args.out.as_path());
+    let file = if args.dry_run { None } else { Some(&args.out) };
     let json = json!({
-        "key": matter.key.name, "key_id": hex::encode(matter.key.key), "public_key": public_key,
+        "key": exported_key.name, "key_id": hex::encode(exported_key.key), "public_key": public_key,
         "refused": refused, "file": file, "warning": WARNING, "dry_run": args.dry_run,
     });
     Ok(Reply::new(human, json))

@@ -4,39 +4,17 @@
 //! encrypted to its member. The command succeeds only if every member has signed that it holds a
 //! share of exactly this key.
 
-mod address;
-mod address_type;
-mod descriptor;
-mod extended;
-mod format;
-mod keystore;
-mod mnemonic;
+mod dealer;
 mod secret;
 
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 
-use quorate_client::import::Import;
-use quorate_client::{Error, Fix, PublicKey};
-use quorate_core::dkg::{DkgCertificate, Setup};
-use quorate_core::envelope::Envelope;
-use quorate_core::group::{Ed25519, Group, Point, Scalar, Secp256k1};
-use quorate_core::id::{Attempt, KeyId, Params, PartyIndex, Purpose, RequestId, Suite};
-use quorate_core::identity::IdentityKey;
-use quorate_core::import::{Announcement, Dealer};
-use quorate_core::roster::{Member, Roster};
-use quorate_core::secret::SecretBytes;
-use quorate_core::session::{Inbound, Ready, Session as _, Step};
+use quorate_core::id::Purpose;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::convert::reshare::roster_of;
-use quorate_proto::states::{CeremonyStage, Stateful as _};
-use quorate_proto::v1;
-use rand_core::UnwrapErr;
-use serde_json::json;
+use quorate_recover::import::{CHECK_HINT, Form, ImportedKey, ImportedSecret, KeyAddress};
+use serde_json::{Value, json};
 
-use self::address::{ImportedKey, KeyAddress};
-use self::secret::{Form, ImportedSecret};
+use self::dealer::Committee;
 use super::{new_key_chains, wait_for_confirmations, withheld_line};
 use crate::{
     args::KeyImportArgs,
@@ -46,11 +24,6 @@ use crate::{
     output::{Progress, Reply},
     verbs::cluster::funding::withheld,
 };
-
-/// The timeout of each round.
-const ROUND_MS: u64 = 60_000;
-/// The interval at which deadlines are checked.
-const TICK: Duration = Duration::from_millis(200);
 
 /// The warning shown at every import.
 const WARNING: &str = "WARNING: this key has been in one place. Every remaining copy - files, backups, the machine it was created on, this terminal's history - can still sign alone, whatever the policy says. Move the funds to a generated key as soon as you can.";
@@ -62,125 +35,40 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
     let purpose = Purpose::parse(&args.key.scheme)
         .ok_or_else(|| Fail::invalid("the scheme must be ed25519, ecdsa or bip340"))?;
     let imported = secret::read(args, purpose)?;
-    let public_key = match purpose.suite() {
-        Suite::Ed25519 => public_key::<Ed25519>(&imported.secret)?,
-        Suite::Secp256k1 => public_key::<Secp256k1>(&imported.secret)?,
-    };
+    let public_key = imported.public_key(purpose)?;
+    let ImportedSecret { secret, chain_code, form, wallet } = imported;
+    let known = ImportedKey { purpose, public_key: &public_key, chain_code, wallet: &wallet };
 
-    let known = ImportedKey {
-        purpose,
-        public_key: &public_key,
-        chain_code: imported.chain_code,
-        wallet: &imported.wallet,
-    };
-    let matched = expected(args, &known, imported.form)?;
-    if let Some(note) = &imported.wallet.note {
+    let matched = find_expected_address(args, &known, form)?;
+    if let Some(note) = &wallet.note {
         context.output.must_see(&format!("note: {note}"));
     }
     if args.dry_run {
-        return Ok(dry_run(args, &known, imported.form, matched.as_ref()));
+        return Ok(dry_run(args, &known, form, matched.as_ref()));
     }
 
-    let cluster =
-        ClusterFile::parse(&bounded::read(&context.common.cluster, bounded::CONFIG_FILE)?)
-            .map_err(Fail::invalid)?;
-    let roster = committee(&cluster, &args.key.nodes)?;
-    let threshold = args
-        .key
-        .threshold
-        .map_or(cluster.threshold, |threshold| u16::try_from(threshold).unwrap_or(u16::MAX));
-    let parties = u16::try_from(roster.len()).unwrap_or(u16::MAX);
-    let params = Params::new(threshold, parties).map_err(Fail::invalid)?;
-
+    let cluster = bounded::read(&context.common.cluster, bounded::CONFIG_FILE)?;
+    let committee = Committee::new(&ClusterFile::parse(&cluster).map_err(Fail::invalid)?, args)?;
     context.output.must_see(WARNING);
-    let from_stdin =
-        [&args.secret_file, &args.seed_file, &args.mnemonic_file, &args.passphrase_file]
-            .into_iter()
-            .flatten()
-            .any(|file| file == Path::new("-"));
-    if args.expect_address.is_none() && !from_stdin && address::is_interactive() {
-        known.confirm()?;
+    let can_prompt =
+        !secret::reads_stdin(args) && io::stdin().is_terminal() && io::stderr().is_terminal();
+    if args.expect_address.is_none() && can_prompt {
+        confirm_address(&known)?;
     }
 
     let client = context.connect("operator").await?;
-    let identity = Arc::new(IdentityKey::generate(&mut UnwrapErr(getrandom::SysRng)));
-    let announcement = Announcement {
-        dealer: identity.public(),
-        public_key: public_key.clone(),
-        chain_code: imported.chain_code,
-    };
-    let request = v1::CreateKeyRequest {
-        name: args.key.name.clone(),
-        scheme: args.key.scheme.clone(),
-        threshold: u32::from(threshold),
-        nodes: args.key.nodes.clone(),
-        import: Some(v1::Import {
-            dealer: announcement.dealer.as_bytes().to_vec().into(),
-            public_key: announcement.public_key.clone().into(),
-            chain_code: announcement.chain_code.to_vec().into(),
-        }),
-    };
-
     let progress = Progress::spinner(context.output, "dealing the key to its nodes");
-    let mut import = client.begin_import(request).await?;
-    let setup = Setup {
-        roster: roster.clone(),
-        me: identity.public().node_id(),
-        purpose,
-        params,
-        request_id: RequestId::from_bytes(import.request_id()).named(&args.key.name),
-        attempt: Attempt(0),
-        pairs: std::collections::BTreeMap::new(),
-    };
-
-    let rng = &mut UnwrapErr(getrandom::SysRng);
-    let ImportedSecret { secret, form, .. } = imported;
-    let now = std::time::Instant::now();
-    let started = Dealer::start(setup, announcement.clone(), secret, identity, rng, 0, ROUND_MS);
-    let (mut dealer, step) = started.map_err(|error| Fail::invalid(error.to_string()))?;
-    let mut certificate = send_step(&import, step).await?;
-
-    let end = loop {
-        let elapsed = u64::try_from(now.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let due = dealer.deadline_ms().is_some_and(|deadline| deadline <= elapsed);
-        if certificate.is_none() && due {
-            let step = dealer.tick(elapsed).map_err(|error| broken(&error))?;
-            certificate = send_step(&import, step).await?;
-        }
-
-        let Ok(told) = tokio::time::timeout(TICK, import.next()).await else {
-            continue;
-        };
-        let told = told?.ok_or_else(|| {
-            Fail::new(
-                Exit::Unavailable,
-                "the import ended before every node had confirmed its share",
-            )
-        })?;
-
-        if !told.said.is_empty() {
-            let step = handle_broadcast(&mut dealer, &roster, told.said.to_vec(), elapsed)?;
-            if let Some(step) = step {
-                certificate = send_step(&import, step).await?.or(certificate);
-            }
-        } else if told.is(CeremonyStage::Active) {
-            break told;
-        } else {
-            progress.message(&format!("import: {}", told.stage));
-        }
-    };
-
-    let key = verify_outcome(&end, certificate.as_ref(), &announcement)?;
+    let key = dealer::deal(&client, args, &committee, &known, secret, &progress).await?;
     progress.message("import: the nodes are replacing the shares that the dealer knows");
-    let refreshed = refreshed(&client, &args.key.name).await?;
+    let refreshed = dealer::wait_for_refresh(&client, &args.key.name).await?;
     let info = wait_for_confirmations(&client, &args.key.name).await?;
     drop(progress);
 
     let (is_fit, chains) = new_key_chains(context, &client, &info, &key).await;
     let refusal = chains.as_ref().err().map(withheld);
-    let address_lines =
-        if chains.is_ok() { known.lines() } else { withheld_line(refusal.as_deref()) };
-    let addresses = if chains.is_ok() { known.json() } else { json!([]) };
+    let lines =
+        if chains.is_ok() { address_lines(&known) } else { withheld_line(refusal.as_deref()) };
+    let addresses = if chains.is_ok() { address_objects(&known) } else { json!([]) };
     let chain_code = chains.is_ok().then(|| hex::encode(key.chain_code()));
 
     let next = if refreshed {
@@ -193,9 +81,10 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
         )
     };
 
+    let threshold = committee.params.threshold();
     let key_id = hex::encode(key.id());
     let mut human = format!(
-        "key         {}\nkey id      {key_id}\nscheme      {}\nthreshold   {threshold}\npublic key  {}\n{address_lines}\n{WARNING}\n\n{next}",
+        "key         {}\nkey id      {key_id}\nscheme      {}\nthreshold   {threshold}\npublic key  {}\n{lines}\n{WARNING}\n\n{next}",
         args.key.name,
         args.key.scheme,
         hex::encode(key.bytes()),
@@ -212,115 +101,46 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
     Ok(Reply::new(human, json))
 }
 
-/// Waits for the nodes' automatic refresh of the shares. Returns false on timeout.
-async fn refreshed(client: &quorate_client::Client, name: &str) -> Result<bool, Fail> {
-    let until = tokio::time::Instant::now()
-        .checked_add(Duration::from_millis(ROUND_MS))
-        .unwrap_or_else(tokio::time::Instant::now);
-    while tokio::time::Instant::now() < until {
-        if client.key(name).await?.epoch > 0 {
-            return Ok(true);
-        }
-        tokio::time::sleep(TICK).await;
+/// Asks the user to compare the address, when no expected address was given.
+#[expect(clippy::disallowed_methods, reason = "`take` limits the read")]
+fn confirm_address(key: &ImportedKey<'_>) -> Result<(), Fail> {
+    let failed = |error: io::Error| Fail::failed(format_args!("failed to prompt: {error}"));
+    let prompt = format!(
+        "{}Compare with the wallet that the key comes from. Type `yes` if it shows one of these: ",
+        address_lines(key)
+    );
+    io::stderr().write_all(prompt.as_bytes()).map_err(failed)?;
+
+    let mut answer = String::new();
+    io::stdin().lock().take(1024).read_line(&mut answer).map_err(failed)?;
+    if answer.trim() == "yes" {
+        return Ok(());
     }
-    Ok(false)
+    Err(Fail::new(Exit::Interrupted, "nothing was imported")
+        .hint(format_args!("{CHECK_HINT}; --dry-run shows the address")))
 }
 
-/// Checks that every member signed the certificate, and that the coordinator reports the certified
-/// key.
-fn verify_outcome(
-    end: &v1::DkgProgress,
-    certificate: Option<&DkgCertificate>,
-    announced: &Announcement,
-) -> Result<PublicKey, Fail> {
-    let security = |why: &str| Fail::new(Exit::Security, why.to_owned());
-    let key = PublicKey::decode(&end.public_package)?;
-    let certificate = certificate
-        .ok_or_else(|| security("the dealer received no certificate signed by all nodes"))?;
-    if certificate.key_id() != KeyId::from_bytes(key.id()) {
-        return Err(security("the nodes certified a different key"));
+/// A line for each of the old wallet's first addresses, and for each address of the key itself.
+fn address_lines(key: &ImportedKey<'_>) -> String {
+    let mut lines: String =
+        key.first_addresses().iter().map(|first| address_line("first", first)).collect();
+    for own in key.own_addresses() {
+        lines.push_str(&format!("address     {} ({})\n", own.address, own.chain));
     }
-    if key.bytes() != announced.public_key || *key.chain_code() != announced.chain_code {
-        return Err(security("the reported public key or chain code does not match the secret"));
-    }
-    Ok(key)
+    lines
 }
 
-fn broken(error: &quorate_core::Error) -> Fail {
-    Fail::new(Exit::Unavailable, format!("the import failed: {error}"))
+fn address_line(label: &str, KeyAddress { chain, address, path }: &KeyAddress) -> String {
+    format!("{label:<12}{address} ({chain}, {path})\n")
 }
 
-/// Sends a step's messages, and returns the certificate once it is complete.
-async fn send_step(
-    import: &Import,
-    step: Step<DkgCertificate>,
-) -> Result<Option<DkgCertificate>, Fail> {
-    let Ready::Now(effects) = step.split() else {
-        return Err(Fail::new(Exit::Failed, "internal error: the dealer asked to persist state"));
-    };
-    for outbound in effects.send {
-        match import.say(outbound.bytes).await {
-            // The import has ended meanwhile; the stream reports how.
-            Ok(()) | Err(Error::Fix(Fix::Unknown { .. })) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    Ok(effects.output)
-}
-
-/// Handles a member's broadcast. Its signature identifies the sender.
-fn handle_broadcast(
-    dealer: &mut Dealer,
-    roster: &Roster,
-    bytes: Vec<u8>,
-    now_ms: u64,
-) -> Result<Option<Step<DkgCertificate>>, Fail> {
-    let Ok(envelope) = Envelope::open(roster, &bytes) else {
-        return Ok(None);
-    };
-    let from = envelope.header().from;
-    match dealer.handle(Inbound { from, bytes }, now_ms) {
-        Ok(step) => Ok(Some(step)),
-        Err(quorate_core::Error::Rejected(_)) => Ok(None),
-        Err(error) => Err(broken(&error)),
-    }
-}
-
-/// The nodes that get shares, in cluster order, with party indexes 1, 2 and so on.
-fn committee(cluster: &ClusterFile, nodes: &[u32]) -> Result<Roster, Fail> {
-    let all = roster_of(cluster).map_err(|error| Fail::invalid(error.to_string()))?;
-    let asked = |index: &PartyIndex| nodes.is_empty() || nodes.contains(&u32::from(index.get()));
-    let chosen: Vec<_> = all.by_index().filter(|(index, _)| asked(index)).collect();
-    if !nodes.is_empty() && chosen.len() != nodes.len() {
-        return Err(Fail::invalid("the nodes must be distinct indexes from the cluster file"));
-    }
-    let member = |(index, (_, node)): (u16, &(PartyIndex, _))| {
-        let index = PartyIndex::new(index).ok()?;
-        Some(Member { index, ..*all.get(node)? })
-    };
-    let members: Option<Vec<Member>> = (1..).zip(&chosen).map(member).collect();
-    members
-        .and_then(|members| Roster::new(members).ok())
-        .ok_or_else(|| Fail::invalid("a key needs 2 to 32 nodes"))
-}
-
-fn public_key<G: Group>(secret: &SecretBytes<32>) -> Result<Vec<u8>, Fail> {
-    let scalar = Scalar::<G>::decode("secret", secret.expose_secret());
-    let scalar = scalar.map_err(|_| not_a_scalar())?;
-    if scalar.is_zero() {
-        return Err(not_a_scalar());
-    }
-    Ok(Point::mul_base(&scalar).encode().as_slice().to_vec())
-}
-
-fn not_a_scalar() -> Fail {
-    Fail::invalid("the secret is not a scalar below the order of this curve").hint(
-        "Ed25519 wallets store a seed: pass it, or the wallet's whole key file, with --seed-file",
-    )
+fn address_objects(key: &ImportedKey<'_>) -> Value {
+    let object = |own: KeyAddress| json!({"chain": own.chain, "address": own.address});
+    key.own_addresses().into_iter().map(object).collect()
 }
 
 /// Finds the address of `--expect-address`, if that was given.
-fn expected(
+fn find_expected_address(
     args: &KeyImportArgs,
     known: &ImportedKey<'_>,
     form: Form,
@@ -332,7 +152,7 @@ fn expected(
         return Ok(Some(matched));
     }
 
-    let fail = known.mismatch(expected);
+    let fail = Fail::from(known.mismatch(expected));
     let is_seed = form == Form::Scalar
         && known.purpose == Purpose::Ed25519
         && secret::as_seed(args).is_some_and(|public_key| {
@@ -358,8 +178,8 @@ fn dry_run(
     let first_addresses = known.first_addresses();
     let mut human = format!(
         "public key  {public_key}\n{}{}read as     {}\n\n",
-        matched.map(|matched| matched.line("matched")).unwrap_or_default(),
-        known.lines(),
+        matched.map(|matched| address_line("matched", matched)).unwrap_or_default(),
+        address_lines(known),
         form.as_str(),
     );
     if matched.is_none() && !first_addresses.is_empty() {
@@ -381,7 +201,7 @@ fn dry_run(
     }
 
     let json = json!({
-        "public_key": public_key, "dry_run": true, "addresses": known.json(), "read_as": form.as_str(),
+        "public_key": public_key, "dry_run": true, "addresses": address_objects(known), "read_as": form.as_str(),
         "first_addresses": first_addresses, "matched_address": matched,
     });
     Reply::new(human, json)

@@ -3,6 +3,7 @@
 
 use quorate_policy::records::GovernanceRecord;
 use quorate_proto::v1::{self, Records};
+use quorate_recover::records::read;
 use quorate_signer_node::host;
 use serde_json::json;
 
@@ -14,7 +15,6 @@ use crate::{
     node_inbox::deliver_records,
     output::Reply,
     people, terminal,
-    verbs::policy::records::read,
 };
 
 pub(super) async fn order(context: &Context, args: &NodeRecordArgs) -> Result<Reply, Fail> {
@@ -28,8 +28,11 @@ pub(super) async fn order_despite_suspension(
     for record in &gather(args)?.records {
         let record =
             GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
-        let signers: Vec<&str> = record.statements().iter().map(|one| one.person()).collect();
-        let (kind, id, signers) = (record.kind().first_line(), record.id(), signers.join(", "));
+        let signers: Vec<&str> =
+            record.statements().iter().map(|statement| statement.person()).collect();
+        let kind = record.kind().first_line();
+        let id = record.id();
+        let signers = signers.join(", ");
         context.output.must_see(&format!("{kind} {id}, signed by {signers}"));
     }
     context.output.must_see("This node will count suspended keys. Confirm with each signer, over another channel, that they signed this record.");
@@ -38,8 +41,7 @@ pub(super) async fn order_despite_suspension(
 
 pub(super) async fn accept(context: &Context, args: &NodeRecordArgs) -> Result<Reply, Fail> {
     let records = gather(args)?;
-    let names = names(&records)?;
-    for name in names {
+    for name in names(&records)? {
         context.output.must_see(&name);
     }
     context.output.must_see("This node will apply these records as if it had verified them itself. Compare them with those of another node, and have the `loosen` quorum confirm the hash of each policy version.");
@@ -52,7 +54,7 @@ fn gather(args: &NodeRecordArgs) -> Result<Records, Fail> {
     let statements = statements.map(|signed| signed.map(|signed| signed.encode().into()));
     let statements = statements.collect::<Result<Vec<_>, Fail>>()?;
     let document = match &args.file {
-        Some(file) if statements.is_empty() => return read(file),
+        Some(file) if statements.is_empty() => return Ok(read(file)?),
         Some(file) => bounded::read(file, bounded::POLICY_FILE)?,
         None => Vec::new(),
     };
@@ -76,10 +78,10 @@ async fn deliver(context: &Context, args: &NodeRecordArgs, ending: &str) -> Resu
     let records = gather(args)?;
     names(&records)?;
     let answers = deliver_records(context, &args.config, ending, &records).await?;
-    let lines: Vec<&str> = answers.iter().map(|it| it.line.as_str()).collect();
-    let outcomes: Vec<&str> = answers.iter().map(|it| it.outcome.as_str()).collect();
+    let lines: Vec<&str> = answers.iter().map(|answer| answer.line.as_str()).collect();
+    let outcomes: Vec<&str> = answers.iter().map(|answer| answer.outcome.as_str()).collect();
     let reply = Reply::new(lines.join("\n"), json!({"records": lines, "outcomes": outcomes}));
-    if answers.iter().any(|it| it.outcome.is_failure()) {
+    if answers.iter().any(|answer| answer.outcome.is_failure()) {
         return Ok(reply.exit(Exit::Denied));
     }
     Ok(reply)

@@ -1,16 +1,15 @@
 //! `quorate policy export` and `import`: all governance records as one file.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
-use prost::{Message as _, bytes::Bytes};
-use quorate_policy::records::{GovernanceAttestation, GovernanceRecord};
-use quorate_proto::v1::Records;
+use prost::Message as _;
+use quorate_policy::records::GovernanceAttestation;
+use quorate_recover::records::read;
 use serde_json::json;
 
 use super::policy_reply;
 use crate::{
     args::{PolicyExportArgs, PolicyImportArgs},
-    bounded,
     context::Context,
     disk,
     fail::{Exit, Fail},
@@ -56,24 +55,4 @@ pub(super) async fn import(context: &Context, args: &PolicyImportArgs) -> Result
         }
     })?;
     Ok(policy_reply(&info))
-}
-
-/// Reads a file from `policy export`.
-///
-/// # Errors
-/// The file is unreadable or has other content.
-pub(crate) fn read(path: &Path) -> Result<Records, Fail> {
-    let refuse = |why: &dyn core::fmt::Display| {
-        Fail::invalid(format_args!("{}: {why}", path.display()))
-            .hint("pass a file from `quorate policy export`; `node order` takes a signed statement with --statement FILE")
-    };
-    let bytes = Bytes::from(bounded::read(path, bounded::RECORDS_FILE)?);
-    let records = Records::decode(bytes).map_err(|error| refuse(&error))?;
-    if records.records.is_empty() {
-        return Err(refuse(&"the file contains no records"));
-    }
-    for record in &records.records {
-        GovernanceRecord::try_from(record).map_err(|failure| refuse(&failure.message))?;
-    }
-    Ok(records)
 }

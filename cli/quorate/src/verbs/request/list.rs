@@ -1,14 +1,13 @@
 //! `quorate request list`.
 
 use quorate_client::{Status, list::Query};
+use quorate_evidence::payload::transfer_of;
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::time::{Period, instant::parse_instant, parse_utc};
 use serde_json::json;
 
 use super::object;
-use crate::{
-    args::RequestListArgs, context::Context, fail::Fail, output::Reply, payload::transfer_of,
-};
+use crate::{args::RequestListArgs, context::Context, fail::Fail, output::Reply};
 
 /// The maximum number of requests in one reply, which is held in memory until it is printed.
 const ALL: u32 = 20_000;
