@@ -2,17 +2,12 @@
 //! any order yield it.
 #![no_main]
 
-use cli::fuzzing::{
-    decode_cbor_bytes, encode_cbor_bytes, encode_frames, frame_numbers, read_frames,
-};
+use cli::fuzzing::{encode_frames, frame_numbers, read_frames};
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::script::Script;
 use ur::bytewords::{self, Style};
 
 fuzz_target!(|bytes: &[u8]| {
-    if let Some(contents) = decode_cbor_bytes(bytes) {
-        assert!(bytes.ends_with(contents) && encode_cbor_bytes(contents).len() <= bytes.len());
-    }
     match bytes {
         [0, script @ ..] => scan_changed_frames(&mut Script::new(script)),
         _ => drop(scan(bytes)),

@@ -1,7 +1,6 @@
 //! `quorate request export` and `quorate request qr`: carry a request to an offline approver, and the
 //! signed statement back.
 
-mod cbor;
 mod display;
 mod frames;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -55,6 +54,7 @@ pub(super) async fn export(context: &Context, args: &RequestExportArgs) -> Resul
     };
     let state = client.request_state(id, &names.unwrap_or_default().wallets).await?;
     offline::write_state(&args.out, &state)?;
+
     let human = format!(
         "wrote {}; it contains no secret\n\
          carry the file to the offline machine, or show it with:\n  quorate request qr show {}\n\
@@ -76,7 +76,8 @@ fn approve_command(id: RequestId, state: &Path) -> String {
 
 fn show(context: &Context, args: &QrShowArgs) -> Result<Reply, Fail> {
     let resource = read_resource(&args.file)?;
-    let (name, is_json) = (resource.resource_type.as_str(), context.output.is_json());
+    let name = resource.resource_type.as_str();
+    let is_json = context.output.is_json();
     let on_terminal = terminal::is_attended() && io::stdout().is_terminal();
     if on_terminal && !is_json && !args.text && args.svg.is_none() {
         fit(&resource, args.fragment, ScreenSize::of_terminal())?.animate()?;
@@ -86,6 +87,7 @@ fn show(context: &Context, args: &QrShowArgs) -> Result<Reply, Fail> {
         );
         return Ok(Reply::new(human, json!({"type": name})));
     }
+
     let fragment = args.fragment.unwrap_or(DEFAULT_FRAGMENT);
     let frames =
         frames::encode(resource.resource_type, &resource.file, fragment, Redundancy::None)?;
@@ -93,6 +95,7 @@ fn show(context: &Context, args: &QrShowArgs) -> Result<Reply, Fail> {
     let Some(dir) = &args.svg else {
         return Ok(Reply::new(frames.join("\n"), json).field("files", json!([])));
     };
+
     let files = write_images(dir, &QrSequence::new(frames)?)?;
     let noun = if files.len() == 1 { "QR code" } else { "QR codes" };
     let human = format!("wrote {} {noun} to {}", files.len(), dir.display());
@@ -115,6 +118,7 @@ fn read_resource(path: &Path) -> Result<Resource, Fail> {
         ))
         .hint("carry the file on removable media"));
     }
+
     let resource_type = if offline::decode_state(&bytes).is_some() {
         ResourceType::State
     } else if SignedStatement::decode(&bytes).is_ok() {
@@ -131,13 +135,11 @@ fn read_resource(path: &Path) -> Result<Resource, Fail> {
 /// Encodes an animation with the given fragment size, or else the largest that fits the screen.
 fn fit(resource: &Resource, fragment: Option<u16>, screen: ScreenSize) -> Result<QrSequence, Fail> {
     let mut needed = screen;
-    for &size in fragment.as_ref().map_or(&TERMINAL_FRAGMENTS[..], std::slice::from_ref) {
-        let frames = match frames::encode(
-            resource.resource_type,
-            &resource.file,
-            size,
-            Redundancy::Double,
-        ) {
+    let sizes = fragment.as_ref().map_or(&TERMINAL_FRAGMENTS[..], std::slice::from_ref);
+    for &size in sizes {
+        let encoded =
+            frames::encode(resource.resource_type, &resource.file, size, Redundancy::Double);
+        let frames = match encoded {
             Ok(frames) => frames,
             Err(fail) if fragment.is_some() => return Err(fail),
             // The file needs too many fragments of this size, so the window has to grow.
@@ -221,8 +223,8 @@ fn next_step(resource: &Resource, path: &Path) -> Option<(String, Vec<RequestId>
 
     let signed = SignedStatement::decode(&resource.file).ok()?;
     let (subcommand, request) = match signed.statement() {
-        Statement::Approval(it) => (it.decision.as_str(), Some(RequestId::from_bytes(it.request))),
-        Statement::Cancel(it) => ("request cancel", Some(RequestId::from_bytes(it.request))),
+        Statement::Approval(approval) => (approval.decision.as_str(), Some(approval.request)),
+        Statement::Cancel(cancel) => ("request cancel", Some(cancel.request)),
         Statement::Freeze(_) => ("freeze", None),
         Statement::Lift(_) | Statement::Unfreeze(_) => ("unfreeze", None),
         Statement::Suspend(_) => ("suspend", None),
@@ -233,6 +235,7 @@ fn next_step(resource: &Resource, path: &Path) -> Option<(String, Vec<RequestId>
         }
     };
 
+    let request = request.map(RequestId::from_bytes);
     let id = request.map(|id| format!(" {id}")).unwrap_or_default();
     let text = format!("send it with:\n  quorate {subcommand}{id} --statement {file}");
     Some((text, request.into_iter().collect()))

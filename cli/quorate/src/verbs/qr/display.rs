@@ -1,4 +1,5 @@
 //! Draws frames as QR codes, on a terminal or as SVG images.
+#![expect(clippy::arithmetic_side_effects, reason = "a QR code has at most 177 modules a side")]
 
 use std::{
     io::{self, BufRead as _, Write as _},
@@ -63,9 +64,8 @@ impl QrSequence {
 
     /// Returns the terminal size that [`Self::animate`] needs.
     pub(super) fn size(&self) -> ScreenSize {
-        let columns = usize::from(self.version.width().unsigned_abs());
-        let columns = columns.saturating_add(2 * QUIET_ZONE);
-        ScreenSize { columns, rows: columns.div_ceil(2).saturating_add(1) }
+        let columns = usize::from(self.version.width().unsigned_abs()) + 2 * QUIET_ZONE;
+        ScreenSize { columns, rows: columns.div_ceil(2) + 1 }
     }
 
     fn codes(&self) -> impl Iterator<Item = Result<QrCode, Fail>> {
@@ -88,6 +88,7 @@ impl QrSequence {
         let (sender, entered) = mpsc::channel();
         std::thread::spawn(move || sender.send(io::stdin().lock().skip_until(b'\n').is_ok()));
         screen.write_all(b"\x1b[2J").map_err(failed)?;
+
         let total = self.frames.len();
         loop {
             for (code, number) in self.codes().zip(1..=total) {
@@ -117,11 +118,12 @@ fn draw(code: &QrCode) -> String {
         let row = y.checked_sub(QUIET_ZONE).and_then(|y| rows.get(y));
         row.and_then(|row| row.get(x.checked_sub(QUIET_ZONE)?)) == Some(&Color::Dark)
     };
-    let side = code.width().saturating_add(2 * QUIET_ZONE);
+
+    let side = code.width() + 2 * QUIET_ZONE;
     let mut picture = String::new();
     for y in (0..side).step_by(2) {
         picture.push_str(BLACK_ON_WHITE);
-        picture.extend((0..side).map(|x| match (is_dark(x, y), is_dark(x, y.saturating_add(1))) {
+        picture.extend((0..side).map(|x| match (is_dark(x, y), is_dark(x, y + 1)) {
             (true, true) => '█',
             (true, false) => '▀',
             (false, true) => '▄',

@@ -5,7 +5,8 @@ use std::{
     io::{BufRead, Read as _},
 };
 
-use super::cbor;
+use minicbor::{Decoder, bytes::ByteSlice};
+
 use crate::{fail::Fail, output::printable};
 
 /// The maximum size of a file, in bytes.
@@ -54,7 +55,8 @@ pub(super) fn encode(
     redundancy: Redundancy,
 ) -> Result<Vec<String>, Fail> {
     let failed = |e| Fail::failed(format_args!("failed to encode the frames: {e}"));
-    let (message, name) = (cbor::encode_bytes(file), resource_type.as_str());
+    let message = minicbor::to_vec(<&ByteSlice>::from(file)).map_err(Fail::failed)?;
+    let name = resource_type.as_str();
     if message.len() <= usize::from(fragment) {
         let frame = ur::try_encode(&message, &ur::Type::Custom(name)).map_err(failed)?;
         return Ok(vec![frame.to_ascii_uppercase()]);
@@ -110,13 +112,14 @@ struct MessageHeader {
 
 impl MessageHeader {
     /// Parses the body of a multi-part frame, and also returns the frame's sequence number.
-    fn parse(mut body: &[u8]) -> Option<(Self, usize)> {
-        if cbor::take_head(&mut body, cbor::ARRAY)? != 5 {
+    fn parse(body: &[u8]) -> Option<(Self, usize)> {
+        let mut decoder = Decoder::new(body);
+        if decoder.array().ok()? != Some(5) {
             return None;
         }
-        let mut number = || cbor::take_head(&mut body, cbor::UNSIGNED);
-        let (sequence, fragments, length, checksum) = (number()?, number()?, number()?, number()?);
-        let fragment_length = cbor::decode_bytes(body)?.len();
+        let mut number = || usize::try_from(decoder.u32().ok()?).ok();
+        let [sequence, fragments, length, checksum] = [number()?, number()?, number()?, number()?];
+        let fragment_length = last_bytes(decoder)?.len();
         Some((Self { fragments, length, checksum, fragment_length }, sequence))
     }
 
@@ -142,12 +145,19 @@ pub(super) struct Resource {
     pub(super) file: Vec<u8>,
 }
 
+/// The first frame of a scan, with which all others must agree.
+#[derive(Clone, Copy)]
+struct FirstFrame {
+    line: usize,
+    resource_type: ResourceType,
+    header: MessageHeader,
+}
+
 /// Collects the frames of one message.
 #[derive(Default)]
 struct Assembler {
     decoder: ur::Decoder,
-    /// The line number, type and header of the first frame.
-    first: Option<(usize, ResourceType, MessageHeader)>,
+    first: Option<FirstFrame>,
     sequences: BTreeSet<usize>,
 }
 
@@ -178,12 +188,12 @@ impl Assembler {
             ),
         };
 
-        if let Some((first_line, first_type, first_header)) = self.first {
-            if resource_type != first_type {
-                return Err(FrameError::MixedTypes(first_line));
+        if let Some(first) = self.first {
+            if resource_type != first.resource_type {
+                return Err(FrameError::MixedTypes(first.line));
             }
-            if part.is_none_or(|(header, _)| header != first_header) {
-                return Err(FrameError::MixedMessages(first_line));
+            if part.is_none_or(|(header, _)| header != first.header) {
+                return Err(FrameError::MixedMessages(first.line));
             }
         }
 
@@ -191,7 +201,7 @@ impl Assembler {
             return unwrap_message(resource_type, &body).map(Some);
         };
         header.check()?;
-        self.first.get_or_insert((number, resource_type, header));
+        self.first.get_or_insert(FirstFrame { line: number, resource_type, header });
 
         if !self.sequences.insert(sequence) {
             return Ok(None);
@@ -212,8 +222,14 @@ impl Assembler {
     }
 }
 
+/// Decodes a CBOR byte string, if that is all that remains.
+fn last_bytes(mut decoder: Decoder<'_>) -> Option<&[u8]> {
+    let bytes = decoder.bytes().ok()?;
+    (decoder.position() == decoder.input().len()).then_some(bytes)
+}
+
 fn unwrap_message(resource_type: ResourceType, message: &[u8]) -> Result<Resource, FrameError> {
-    let file = cbor::decode_bytes(message)
+    let file = last_bytes(Decoder::new(message))
         .ok_or_else(|| FrameError::DamagedMessage("not one CBOR byte string".to_owned()))?;
     Ok(Resource { resource_type, file: file.to_vec() })
 }
@@ -231,7 +247,8 @@ pub(super) fn read(
         )
     };
 
-    let (mut assembler, mut line) = (Assembler::default(), Vec::new());
+    let mut assembler = Assembler::default();
+    let mut line = Vec::new();
     for number in 1..=MAX_LINES.saturating_add(1) {
         line.clear();
         let mut limited = (&mut input).take(MAX_LINE.saturating_add(1));
@@ -257,7 +274,7 @@ pub(super) fn read(
     }
 
     let message = match assembler.first.zip(assembler.progress()) {
-        Some(((line, ..), (known, total))) => format!(
+        Some((FirstFrame { line, .. }, (known, total))) => format!(
             "the message that begins on line {line} is incomplete: {known} of {total} fragments"
         ),
         None => "the input has no frames".to_owned(),
@@ -297,7 +314,7 @@ mod tests {
             body.push(0x1a);
             body.extend(field.to_be_bytes());
         }
-        body.extend(cbor::encode_bytes(data));
+        body.extend(minicbor::to_vec(<&ByteSlice>::from(data)).expect("CBOR"));
         let words = bytewords::encode(&body, Style::Minimal);
         format!("ur:x-quorate-state/{}-{}/{words}", fields[0], fields[1])
     }

@@ -1,28 +1,15 @@
-//! QR frames and their CBOR, for [`crate::fuzzing`].
+//! QR frames, for [`crate::fuzzing`].
 #![doc(hidden)]
 
-use super::{
-    cbor,
-    frames::{self, Redundancy, ResourceType},
-};
+use super::frames::{self, Redundancy, ResourceType};
 use crate::fail::Fail;
-
-#[must_use]
-pub fn encode_cbor_bytes(bytes: &[u8]) -> Vec<u8> {
-    cbor::encode_bytes(bytes)
-}
-
-#[must_use]
-pub fn decode_cbor_bytes(input: &[u8]) -> Option<&[u8]> {
-    cbor::decode_bytes(input)
-}
 
 /// Returns the sequence number and the number of fragments in a frame's CBOR.
 #[must_use]
-pub fn frame_numbers(mut body: &[u8]) -> Option<(usize, usize)> {
-    cbor::take_head(&mut body, cbor::ARRAY)?;
-    let sequence = cbor::take_head(&mut body, cbor::UNSIGNED)?;
-    Some((sequence, cbor::take_head(&mut body, cbor::UNSIGNED)?))
+pub fn frame_numbers(body: &[u8]) -> Option<(u32, u32)> {
+    let mut decoder = minicbor::Decoder::new(body);
+    decoder.array().ok()?;
+    Some((decoder.u32().ok()?, decoder.u32().ok()?))
 }
 
 /// Encodes a state file as frames.
