@@ -18,7 +18,8 @@ pub(crate) fn committee(cluster: &ClusterFile, key: &KeyInfo) -> Result<BTreeSet
     let number = |id: &NodeId| {
         let mut nodes = cluster.nodes.iter();
         let node = nodes.find(|node| {
-            IdentityPublic::from_bytes(&node.identity).is_ok_and(|it| it.node_id() == *id)
+            IdentityPublic::from_bytes(&node.identity)
+                .is_ok_and(|identity| identity.node_id() == *id)
         });
         node.map(|node| node.index).ok_or_else(|| {
             Fail::invalid(format_args!(

@@ -24,7 +24,7 @@ pub(crate) async fn deliver_records(
     // A record may depend on one in a later page, so a page with a refusal gets a second try.
     for _pass in 0..pages.len().min(2) {
         for (page, answer) in pages.iter().zip(&mut answers) {
-            if !answer.is_empty() && !answer.iter().any(|it| it.outcome.is_failure()) {
+            if !answer.is_empty() && !answer.iter().any(|record| record.outcome.is_failure()) {
                 continue;
             }
             let delivered = deliver(context.spinner(), config, ending, &encode_submission(page))

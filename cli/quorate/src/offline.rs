@@ -71,6 +71,7 @@ pub(crate) fn read_state(path: &Path, cluster_id: &str) -> Result<ClusterState, 
             "pass a file from `quorate request export`, `quorate cluster save-state` or `quorate policy export`, or a policy document",
         )
     })?;
+
     let saved = state.cluster.as_ref();
     if saved.is_none_or(|info| info.cluster_id != cluster_id) {
         let message = format!("{file} is not for cluster {cluster_id}");
@@ -104,7 +105,9 @@ fn state_from_records(export: &v1::Records) -> Option<ClusterState> {
         GovernanceRecord::Policy(signed) => state_from_document(&signed.document),
         GovernanceRecord::Action(_) => None,
     })?;
-    let (mut freezes, mut lifted) = (Vec::new(), BTreeSet::<RecordId>::new());
+
+    let mut freezes = Vec::new();
+    let mut lifted = BTreeSet::<RecordId>::new();
     for record in &records {
         let GovernanceRecord::Action(statements) = record else {
             continue;
@@ -115,6 +118,7 @@ fn state_from_records(export: &v1::Records) -> Option<ClusterState> {
             _ => {}
         }
     }
+
     let standing = freezes.iter().rev().filter(|id| !lifted.contains(id));
     let standing = standing
         .take(MAX_LIFTED)

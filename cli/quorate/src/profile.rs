@@ -69,6 +69,7 @@ impl Profile {
             Fail::invalid(format_args!("{} is not a profile: {}", path.display(), error.message()))
                 .hint(hint)
         })?;
+
         let paths = [
             Some(&mut profile.cluster),
             profile.identity.as_mut(),
@@ -98,10 +99,11 @@ impl Profile {
 
     /// Reads the cluster file, and checks that it is still the cluster of the profile.
     fn cluster_bytes(&self) -> Result<Vec<u8>, Fail> {
-        let (path, expected) = (self.cluster.display(), &self.cluster_id);
+        let path = self.cluster.display();
+        let expected = &self.cluster_id;
         let hint = "run `quorate login` again";
         let bytes =
-            bounded::read(&self.cluster, bounded::CONFIG_FILE).map_err(|it| it.hint(hint))?;
+            bounded::read(&self.cluster, bounded::CONFIG_FILE).map_err(|fail| fail.hint(hint))?;
         let cluster =
             ClusterFile::parse(&bytes).map_err(|e| Fail::invalid(format_args!("{path}: {e}")))?;
         if cluster.cluster_id.as_str() != expected {
@@ -129,12 +131,14 @@ pub(crate) fn path_of(selector: &str) -> Result<PathBuf, Fail> {
         return Err(usage("profiles are turned off by --profile or QUORATE_PROFILE".to_owned())
             .hint("select a profile, such as --profile default"));
     }
+
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     if !(1..=MAX_NAME).contains(&selector.len()) || !selector.chars().all(is_allowed) {
         return Err(usage(format!("{selector:?} is not a profile name")).hint(format_args!(
             "a name has up to {MAX_NAME} letters, digits, - and _; a file needs a /, as in ./NAME"
         )));
     }
+
     // The XDG Base Directory Specification says to ignore a relative path.
     let dir = |name| env::var_os(name).map(PathBuf::from).filter(|dir| dir.is_absolute());
     let config = dir("XDG_CONFIG_HOME").or_else(|| Some(dir("HOME")?.join(".config")));

@@ -25,10 +25,16 @@ const UNCHECKED: &str = "Warning: recipients were not compared with the address 
 
 /// The warnings about some payees.
 pub(crate) struct RecipientWarnings {
-    /// Each with its line in a payout file, if there is one.
-    found: Vec<(Option<usize>, Address, RecipientWarning)>,
+    found: Vec<PayeeWarning>,
     /// Whether the coordinator compared every payee.
     is_complete: bool,
+}
+
+struct PayeeWarning {
+    /// The payee's line in a payout file, if there is one.
+    line: Option<usize>,
+    recipient: Address,
+    warning: RecipientWarning,
 }
 
 impl RecipientWarnings {
@@ -48,13 +54,15 @@ impl RecipientWarnings {
         }
         let is_complete = add_from_coordinator(client, &addresses, &mut known).await.is_some();
 
-        let warn = |(line, payee): (_, Payee)| Some((line, payee.address, known.warning(payee)?));
+        let warn = |(line, payee): (_, Payee)| {
+            Some(PayeeWarning { line, recipient: payee.address, warning: known.warning(payee)? })
+        };
         Ok(Self { found: payees.into_iter().filter_map(warn).collect(), is_complete })
     }
 
     /// Prints the warnings on standard error, so that they are visible with `--json` too.
     pub(crate) fn show(&self, output: Output) {
-        for (line, recipient, warning) in &self.found {
+        for PayeeWarning { line, recipient, warning } in &self.found {
             let place = line.map(|line| format!("line {line}: ")).unwrap_or_default();
             output.must_see(&format!("Warning: {place}{}", describe(*recipient, warning)));
         }
@@ -65,7 +73,7 @@ impl RecipientWarnings {
 
     /// The JSON field `recipient_warnings`.
     pub(crate) fn to_json(&self) -> Value {
-        let object = |(line, recipient, warning): &(Option<usize>, Address, RecipientWarning)| {
+        let object = |PayeeWarning { line, recipient, warning }: &_| {
             let (code, known) = match warning {
                 RecipientWarning::Lookalike(known) => ("lookalike", Some(known)),
                 RecipientWarning::ZeroAddress => ("zero_address", None),
@@ -92,7 +100,8 @@ async fn add_from_coordinator(
     for chunk in addresses.chunks(MAX_COMPARED_ADDRESSES) {
         let call = client.find_known_addresses(chunk);
         for entry in tokio::time::timeout(LOOKUP_TIMEOUT, call).await.ok()?.ok()?.entries {
-            let source = AddressSource::ALL.into_iter().find(|it| it.as_str() == entry.source)?;
+            let source =
+                AddressSource::ALL.into_iter().find(|source| source.as_str() == entry.source)?;
             known.add(source, Address::parse(&entry.address).ok()?, &printable(&entry.name));
         }
     }

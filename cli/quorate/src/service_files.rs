@@ -17,22 +17,28 @@ impl ServiceFiles {
     /// Reads a configuration without opening the files that it names, because an auditor may have
     /// no access to the service's keys.
     pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
-        let wrong = |problems| Fail::invalid(ConfigError::new(path, problems));
-        let text = read_text(path).map_err(|problem| wrong(vec![problem]))?;
+        let invalid = |problems| Fail::invalid(ConfigError::new(path, problems));
+        let text = read_text(path).map_err(|problem| invalid(vec![problem]))?;
         let base = path.parent().unwrap_or_else(|| Path::new(""));
-        let node = quorate_signer_node::Config::parse(&text, base);
-        let (store, cluster, audit) = match (node, quorate_coordinator::Config::parse(&text, base))
+        let files =
+            |store, cluster, audit| Self { store, cluster: public_file(path, cluster), audit };
+
+        let (node, node_problems) = quorate_signer_node::Config::parse(&text, base);
+        if let Some(node) = node {
+            return Ok(files(node.store, node.cluster, node.audit));
+        }
+        let (coordinator, coordinator_problems) = quorate_coordinator::Config::parse(&text, base);
+        if let Some(coordinator) = coordinator {
+            return Ok(files(coordinator.store, coordinator.cluster, coordinator.audit));
+        }
+        if let (Some(watcher), _) = quorate_relayer::Config::examine_text(path, &text)
+            && let Some(watch) = watcher.watch
         {
-            ((Some(config), _), _) => (config.store, config.cluster, config.audit),
-            (_, (Some(config), _)) => (config.store, config.cluster, config.audit),
-            ((_, as_node), (_, as_coordinator)) => {
-                let watcher = quorate_relayer::Config::examine_text(path, &text).0;
-                let files = watcher.and_then(|it| Some((it.journal, it.cluster, it.watch?.audit)));
-                files
-                    .ok_or_else(|| wrong(std::cmp::min_by_key(as_node, as_coordinator, Vec::len)))?
-            }
-        };
-        Ok(Self { store, cluster: public_file(path, cluster), audit })
+            return Ok(files(watcher.journal, watcher.cluster, watch.audit));
+        }
+
+        // The kind with fewer problems is probably the one that was meant.
+        Err(invalid(std::cmp::min_by_key(node_problems, coordinator_problems, Vec::len)))
     }
 
     /// The directory of the audit log.

@@ -24,7 +24,8 @@ const PUBLIC_PREFIXES: [&[u8]; 3] = [b"ssh-", b"sk-", b"ecdsa-"];
 fn starts_with(path: &Path, prefixes: &[&[u8]]) -> bool {
     // The file may be a seed.
     let read = || bounded::read_as_utf8(path, bounded::KEY_FILE).map(Zeroizing::new);
-    path.is_file() && read().is_ok_and(|text| prefixes.iter().any(|it| text.starts_with(it)))
+    path.is_file()
+        && read().is_ok_and(|text| prefixes.iter().any(|prefix| text.starts_with(prefix)))
 }
 
 /// Returns whether the file is an OpenSSH private key, or the public key of one in an agent.
@@ -49,7 +50,8 @@ pub(crate) fn sign(key: &Path, statement: &Statement) -> Result<SignedStatement,
     // prompt, so no other user may be able to replace it, whatever the umask.
     let dir = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
     let dir = dir.map_err(|e| Fail::write(&std::env::temp_dir(), &e))?;
-    let (file, body) = (dir.path().join("statement"), statement.render());
+    let file = dir.path().join("statement");
+    let body = statement.render();
     disk::write_new(&file, &body)?;
     let arguments = ["-q", "-Y", "sign", "-n", "quorate", "-f"];
     run(Command::new("ssh-keygen").args(arguments).arg(key).arg(&file))?;

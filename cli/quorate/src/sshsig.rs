@@ -51,7 +51,9 @@ pub(crate) fn hash_file(path: &Path, algorithm: HashAlg) -> Result<Vec<u8>, Fail
 
 #[expect(clippy::disallowed_methods, reason = "`take` limits the read")]
 fn hash<D: Digest>(path: &Path) -> std::io::Result<Vec<u8>> {
-    let (file, mut hasher, mut chunk) = (File::open(path)?, D::new(), Vec::new());
+    let file = File::open(path)?;
+    let mut hasher = D::new();
+    let mut chunk = Vec::new();
     while (&file).take(READ_SIZE).read_to_end(&mut chunk)? > 0 {
         hasher.update(&chunk);
         chunk.clear();

@@ -283,7 +283,9 @@ pub(crate) struct TransferSweepArgs {
 
 fn positive_period(text: &str) -> Result<Period, String> {
     let period = Period::parse(text).map_err(|error| error.to_string())?;
-    Some(period).filter(|it| it.as_ms() > 0).ok_or_else(|| "it must be above zero".to_owned())
+    Some(period)
+        .filter(|period| period.as_ms() > 0)
+        .ok_or_else(|| "it must be above zero".to_owned())
 }
 
 /// `quorate transfer balances`.

@@ -11,7 +11,7 @@ use std::{
 use clap::{Arg, ArgMatches, FromArgMatches as _, error::ErrorKind, parser::ValueSource};
 use quorate_policy::statement::MACHINE_CREDENTIAL;
 
-use super::{DEFAULT, NONE, Person, Profile, path_of, signer::ProfileSigner};
+use super::{DEFAULT, Initiator, NONE, Person, Profile, path_of, signer::ProfileSigner};
 use crate::{
     args::{
         self, Common,
@@ -109,6 +109,7 @@ pub(crate) fn parse(
             (lenient.map_err(|error| suggestions::revise(error, &tree, &words))?, Some(error))
         }
     };
+
     let mut common = Common::from_arg_matches(&matches)?;
     let output = Output::new(common.json, common.quiet);
     let invocation = Invocation::new(&tree, &matches, incomplete.is_some());
@@ -118,6 +119,7 @@ pub(crate) fn parse(
         Some(Supplied { signer, flags }) => (Some(signer), flags),
         None => (None, Vec::new()),
     };
+
     let matches = match incomplete {
         None if flags.is_empty() => matches,
         Some(error) if flags.is_empty() => return Err(error.into()),
@@ -207,7 +209,7 @@ fn apply(
 
 /// Compares a regular file. Reading a pipe here would leave nothing for the subcommand.
 fn has_content(path: &Path, expected: &[u8]) -> bool {
-    path.is_file() && bounded::read(path, bounded::CONFIG_FILE).is_ok_and(|it| it == expected)
+    path.is_file() && bounded::read(path, bounded::CONFIG_FILE).is_ok_and(|bytes| bytes == expected)
 }
 
 /// The innermost subcommand of a command line, with its flags.
@@ -222,13 +224,15 @@ struct Invocation<'a> {
 
 impl<'a> Invocation<'a> {
     fn new(root: &'a clap::Command, matches: &'a ArgMatches, is_incomplete: bool) -> Self {
-        let (mut command, mut matches) = (root, matches);
+        let mut command = root;
+        let mut matches = matches;
         let mut names = Vec::new();
         while let Some((name, inner)) = matches.subcommand()
             && let Some(below) = command.find_subcommand(name)
         {
             names.push(name);
-            (command, matches) = (below, inner);
+            command = below;
+            matches = inner;
         }
         Self { name: names.join(" "), command, matches, is_incomplete }
     }
@@ -245,8 +249,10 @@ impl<'a> Invocation<'a> {
     /// Returns the value that the command line or the environment gives for a flag.
     fn value(&self, long: &str) -> Option<&'a OsStr> {
         let id = self.flag(long)?.get_id().as_str();
-        let is_given = self.matches.value_source(id)? != ValueSource::DefaultValue;
-        self.matches.get_raw(id)?.next().filter(|_| is_given)
+        if self.matches.value_source(id)? == ValueSource::DefaultValue {
+            return None;
+        }
+        self.matches.get_raw(id)?.next()
     }
 
     fn has_any(&self, flags: &[&str]) -> bool {
@@ -294,22 +300,26 @@ impl<'a> Invocation<'a> {
 
     /// Returns the flag with its value, unless the command line has it.
     fn missing(&self, long: &str, value: impl AsRef<OsStr>) -> Option<OsString> {
+        if self.value(long).is_some() {
+            return None;
+        }
         let mut flag = OsString::from(format!("--{long}="));
         flag.push(value);
-        self.value(long).is_none().then_some(flag)
+        Some(flag)
     }
 
     /// Returns a description of the signer and the flags that complete it.
     fn person_flags(&self, profile: &Profile) -> Option<(String, Vec<OsString>)> {
         // An initiator may cancel its own requests.
-        let initiator = profile.initiator.clone().filter(|_| self.is_in(&["request cancel"]));
-        let initiator = initiator.map(|it| Person {
-            id: it.id,
-            credential: MACHINE_CREDENTIAL.to_owned(),
-            key: it.key,
-        });
+        let initiator = match profile.initiator.clone() {
+            Some(Initiator { id, key }) if self.is_in(&["request cancel"]) => {
+                Some(Person { id, credential: MACHINE_CREDENTIAL.to_owned(), key })
+            }
+            _ => None,
+        };
         let mut candidates = profile.person.iter().chain(&initiator);
         let person = candidates.find(|person| self.allows("person", &person.id))?;
+
         let key = if self.has_key() || !self.allows("credential", &person.credential) {
             None
         } else if self.flag("ssh").is_some() && ssh_key::is_ssh_key(&person.key) {
@@ -329,7 +339,10 @@ impl<'a> Invocation<'a> {
 
     /// Like [`Self::person_flags`], for the initiator.
     fn initiator_flags(&self, profile: &Profile) -> Option<(String, Vec<OsString>)> {
-        let initiator = profile.initiator.as_ref().filter(|it| self.allows("initiator", &it.id))?;
+        let initiator = profile
+            .initiator
+            .as_ref()
+            .filter(|initiator| self.allows("initiator", &initiator.id))?;
         let flags = [
             self.missing("initiator", &initiator.id),
             self.flag("initiator-key").and_then(|_| self.missing("initiator-key", &initiator.key)),

@@ -14,6 +14,7 @@ use quorate_policy::{
 };
 use serde_json::json;
 
+use super::transfer::active_policy_and_hash;
 use crate::{
     args::address::{AddressCommand, SubmitArgs},
     bounded,
@@ -26,10 +27,10 @@ use crate::{
 
 pub(super) async fn run(context: &Context, command: &AddressCommand) -> Result<Reply, Fail> {
     match command {
-        AddressCommand::Add(it) => add::one(context, &it.args).await,
-        AddressCommand::Import(it) => add::import(context, &it.args).await,
+        AddressCommand::Add(command) => add::one(context, &command.args).await,
+        AddressCommand::Import(command) => add::import(context, &command.args).await,
         AddressCommand::List(args) => list::run(context, args).await,
-        AddressCommand::Remove(it) => remove::run(context, &it.args).await,
+        AddressCommand::Remove(command) => remove::run(context, &command.args).await,
         AddressCommand::Submit(args) => submit_files(context, args).await,
     }
 }
@@ -46,20 +47,18 @@ struct Session {
 impl Session {
     async fn open(context: &Context) -> Result<Self, Fail> {
         let client = context.connect("client").await?;
-        let text = client.policy(0).await?.document;
-        let policy = Document::parse(&text).map_err(|error| {
-            Fail::invalid(format_args!("failed to parse the active policy: {error}"))
-                .hint("use the build that the coordinator runs")
-        })?;
+        let (policy, hash) = active_policy_and_hash(&client).await?;
         let is_offline = matches!(context.source, Source::File(_));
-        Ok(Self { client, policy, hash: PolicyHash::of(&text), is_offline })
+        Ok(Self { client, policy, hash, is_offline })
     }
 }
 
 fn list_named<'p>(policy: &'p Document, id: &str) -> Result<&'p AddressList, Fail> {
-    select_list(policy, id).map_err(|error| match policy.address_lists().is_empty() {
-        true => Fail::invalid(error.message).hint("`quorate wallet add` creates a list"),
-        false => invalid_field(error),
+    select_list(policy, id).map_err(|error| {
+        if policy.address_lists().is_empty() {
+            return Fail::invalid(error.message).hint("`quorate wallet add` creates a list");
+        }
+        invalid_field(error)
     })
 }
 
@@ -96,20 +95,24 @@ async fn submit(
 ) -> Result<Reply, Fail> {
     let outcome = client.submit_address_record(&record.render(), statements).await?;
 
-    let (id, kind) = (record.id(), record.kind());
+    let id = record.id();
+    let kind = record.kind();
     let mut lines = vec![format!("accepted {}", record.summary()), format!("record   {id}")];
     if kind == RecordKind::Addition {
         lines.push(format!("usable   from {}", format_utc(outcome.effective_ms)));
     }
 
-    let (mut nodes, mut lacking) = (Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
+    let mut lacking = Vec::new();
     for node in &outcome.nodes {
         let failure = node.failure.as_ref().map(|failure| printable(&failure.message));
         lines.push(match &failure {
             Some(cause) => format!("node {}   lacks it: {cause}", node.index),
             None => format!("node {}   accepted", node.index),
         });
-        lacking.extend(failure.is_some().then_some(node.index));
+        if failure.is_some() {
+            lacking.push(node.index);
+        }
         nodes.push(json!({"index": node.index, "failure": failure}));
     }
     if !lacking.is_empty() && kind == RecordKind::Removal {

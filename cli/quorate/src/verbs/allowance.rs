@@ -38,11 +38,11 @@ pub(super) async fn run(context: &Context, command: AllowanceCommand) -> Result<
 }
 
 fn evm_chain(wallet: &Wallet) -> Result<Chain, Fail> {
-    let chain = Chain::parse(&wallet.chain).ok().filter(|it| matches!(it, Chain::Ethereum(_)));
-    chain.ok_or_else(|| {
-        Fail::invalid(format_args!("wallet {} is not on an EVM chain", wallet.id))
-            .hint("name a wallet of Ethereum or another EVM chain")
-    })
+    match Chain::parse(&wallet.chain) {
+        Ok(chain @ Chain::Ethereum(_)) => Ok(chain),
+        _ => Err(Fail::invalid(format_args!("wallet {} is not on an EVM chain", wallet.id))
+            .hint("name a wallet of Ethereum or another EVM chain")),
+    }
 }
 
 /// Prepares one search for those of the wallets that are on a chain.
@@ -68,9 +68,9 @@ async fn search(
 fn describe(policy: &Document, chain: Chain, allowance: &Allowance) -> (String, Value) {
     let Allowance { standard, token, spender, amount, expires_ms, is_known, .. } = allowance;
     let asset = token_at(*token);
-    let amount_text = match asset.filter(|_| *amount != Amount::MAX) {
-        Some(asset) => format_amount(policy, chain, asset, *amount),
-        None => match asset.and_then(|asset| network_unit(policy, chain, asset)) {
+    let amount_text = match asset {
+        Some(asset) if *amount != Amount::MAX => format_amount(policy, chain, asset, *amount),
+        _ => match asset.and_then(|asset| network_unit(policy, chain, asset)) {
             Some((name, _)) => format!("unlimited {name}"),
             None => format!("all of {token}"),
         },
@@ -88,7 +88,8 @@ fn describe(policy: &Document, chain: Chain, allowance: &Allowance) -> (String, 
 
 async fn list(context: &Context, args: &AllowanceListArgs) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
-    let (policy, mut wallets) = (active_policy(&client).await?, Vec::new());
+    let policy = active_policy(&client).await?;
+    let mut wallets = Vec::new();
     for id in &args.wallets {
         wallets.push(client.confirmed_wallet(id).await?);
     }
@@ -97,9 +98,12 @@ async fn list(context: &Context, args: &AllowanceListArgs) -> Result<Reply, Fail
         wallets.retain(|wallet| evm_chain(wallet).is_ok() && !wallet.address.is_empty());
     }
 
-    let (mut sources, mut lines, mut objects) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let mut sources = BTreeMap::new();
+    let mut lines = Vec::new();
+    let mut objects = Vec::new();
     for wallet in &wallets {
-        let (chain, Wallet { id, address, .. }) = (evm_chain(wallet)?, wallet);
+        let chain = evm_chain(wallet)?;
+        let Wallet { id, address, .. } = wallet;
         let source = match sources.entry(chain) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(open(chain, &wallets, &args.search)?),
@@ -107,7 +111,7 @@ async fn list(context: &Context, args: &AllowanceListArgs) -> Result<Reply, Fail
         let found = search(context, source, &policy, wallet).await?;
 
         let (own, allowances): (Vec<_>, Vec<_>) =
-            found.allowances.iter().map(|it| describe(&policy, chain, it)).unzip();
+            found.allowances.iter().map(|allowance| describe(&policy, chain, allowance)).unzip();
         let summary = if own.is_empty() { " no allowances" } else { "" };
         lines.push(format!("{id} ({address}) at block {}:{summary}", found.block));
         lines.extend(own.iter().map(|line| format!("  {line}")));
@@ -140,9 +144,10 @@ fn address(flag: &str, text: Option<&str>, chain: Chain) -> Result<Option<Addres
 
 async fn revoke(context: &Context, args: &AllowanceRevokeArgs) -> Result<Reply, Fail> {
     let (id, key) = open_initiator(context, &args.initiator)?;
-    let (initiator, client) = (Initiator { id, key }, context.connect("client").await?);
-    let (policy, wallet) =
-        (active_policy(&client).await?, client.reported_wallet(&args.wallet).await?);
+    let initiator = Initiator { id, key };
+    let client = context.connect("client").await?;
+    let policy = active_policy(&client).await?;
+    let wallet = client.reported_wallet(&args.wallet).await?;
     let chain = evm_chain(&wallet)?;
     let spender = address("--spender", args.spender.as_deref(), chain)?;
     let token = address("--token", args.token.as_deref(), chain)?;
@@ -150,15 +155,19 @@ async fn revoke(context: &Context, args: &AllowanceRevokeArgs) -> Result<Reply, 
     let mut source = open(chain, std::slice::from_ref(&wallet), &args.search)?;
     let found = search(context, &mut source, &policy, &wallet).await?;
 
-    let matches = |it: &&Allowance| {
-        (args.all || spender.is_none_or(|spender| spender == it.spender))
-            && token.is_none_or(|token| token == it.token)
+    let matches = |allowance: &&Allowance| {
+        (args.all || spender.is_none_or(|spender| spender == allowance.spender))
+            && token.is_none_or(|token| token == allowance.token)
     };
     // Revoking the allowance of a spam token only pays for the code of its author.
-    let (selected, skipped): (Vec<_>, Vec<_>) =
-        found.allowances.iter().filter(matches).partition(|it| it.is_known || token.is_some());
+    let (selected, skipped): (Vec<_>, Vec<_>) = found
+        .allowances
+        .iter()
+        .filter(matches)
+        .partition(|allowance| allowance.is_known || token.is_some());
 
-    let (mut objects, patience) = (Vec::new(), Duration::from_secs(args.wait));
+    let mut objects = Vec::new();
+    let patience = Duration::from_secs(args.wait);
     for allowance in selected {
         let (line, object) = describe(&policy, chain, allowance);
         let spinner = Progress::spinner(context.output, &line);

@@ -43,9 +43,9 @@ pub(super) async fn run(context: &Context, command: AuditCommand) -> Result<Repl
 /// Runs the subcommand on a detached thread, so that a signal need not wait for it: a large log
 /// takes minutes.
 async fn run_on_log(context: Context, command: LogCommand) -> Result<Reply, Fail> {
-    let (tell, end) = tokio::sync::oneshot::channel();
+    let (sender, receiver) = tokio::sync::oneshot::channel();
     let subcommand = move || {
-        let _interrupted = tell.send(match &command {
+        let _interrupted = sender.send(match &command {
             LogCommand::Tail(args) => show::tail(args, context.output),
             LogCommand::Search(args) => show::search(args, context.output),
             LogCommand::Export(args) => export::run(args, context.output),
@@ -56,7 +56,7 @@ async fn run_on_log(context: Context, command: LogCommand) -> Result<Reply, Fail
     };
     let started = std::thread::Builder::new().spawn(subcommand);
     started.map_err(|e| Fail::failed(format_args!("cannot start a thread: {e}")))?;
-    end.await.map_err(Fail::failed)?
+    receiver.await.map_err(Fail::failed)?
 }
 
 fn query(filter: &FilterArgs, output: Output) -> Result<Query, Fail> {
@@ -81,7 +81,7 @@ fn query(filter: &FilterArgs, output: Output) -> Result<Query, Fail> {
     Ok(query)
 }
 
-fn found<'a>(
+fn matching_entries<'a>(
     reader: &'a Reader,
     query: &Query,
 ) -> impl Iterator<Item = Result<IndexedEntry, Fail>> + use<'a> {
@@ -111,7 +111,8 @@ fn wait_for_more(reader: &mut Reader, query: &mut Query) -> Result<(), Fail> {
 fn prove(args: &AuditProveArgs) -> Result<Reply, Fail> {
     let reader = Source::find(&args.log)?.open()?;
     let proof = reader.prove(args.index).map_err(fail)?;
-    let (text, size) = (proof.to_string(), proof.checkpoint().size());
+    let text = proof.to_string();
+    let size = proof.checkpoint().size();
     let human = match &args.out {
         None => text.clone(),
         Some(path) => {
@@ -127,12 +128,12 @@ fn prove(args: &AuditProveArgs) -> Result<Reply, Fail> {
     };
     let json = json!({
         "log": reader.origin().to_string(), "index": args.index, "size": size,
-        "cosignatures": proof.cosignatures(), "file": shown_path(args.out.as_deref()), "proof": text,
+        "cosignatures": proof.cosignatures(), "file": lossy_path(args.out.as_deref()), "proof": text,
     });
     Ok(Reply::new(human, json))
 }
 
 /// Converts a path lossily, because JSON cannot represent one that is not UTF-8.
-fn shown_path(path: Option<&std::path::Path>) -> Option<String> {
+fn lossy_path(path: Option<&std::path::Path>) -> Option<String> {
     path.map(|path| path.display().to_string())
 }

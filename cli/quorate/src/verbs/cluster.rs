@@ -16,6 +16,7 @@ use quorate_proto::{
 };
 use serde_json::{Value, json};
 
+use self::readiness::Readiness;
 use super::{offline, trial, waiting::MAX_IN_STATUS};
 use crate::{
     args::ClusterCommand,
@@ -53,7 +54,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
     // Budgets need the coordinator's store, and the status must also work while that is down.
     let budgets = client.budgets().await.ok();
 
-    let frozen = info.freeze.as_ref().is_some_and(|f| f.frozen);
+    let frozen = info.freeze.as_ref().is_some_and(|freeze| freeze.frozen);
     let policy = info.policy.clone().unwrap_or_default();
     let in_force = match (policy.version, policy.active) {
         (0, _) => "none; `quorate proposal open` proposes the first one".to_owned(),
@@ -84,46 +85,45 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
     human.push_str(&alarms(&info));
     human.extend(former.iter().map(former_members::lines));
 
-    let nodes: Vec<_> = info
-        .nodes
-        .iter()
-        .map(|n| {
-            let object = json!({
-                "index": n.index, "node_id": hex::encode(&n.node_id), "connected": n.connected,
-                "rtt_us": n.rtt_us, "clock_offset_ms": n.clock_offset_ms, "drained": n.drained,
-                "warnings": super::node::warnings(n),
-                "snapshot_warning": readiness.snapshot_warning(n),
-                "lowest_version": n.lowest_version, "highest_version": n.highest_version,
-                "ledger_entries": n.status.as_ref().map(|s| s.ledger_entries),
-                "pairs": n.status.iter().flat_map(|s| &s.pairs).map(pair).collect::<Vec<_>>(),
-            });
-            waits.add_to(object, n)
-        })
-        .collect();
-
+    let nodes = Vec::from_iter(
+        info.nodes.iter().map(|node| waits.add_to(node_object(node, &readiness), node)),
+    );
     let json = json!({
         "cluster_id": info.cluster_id, "threshold": info.threshold, "nodes": nodes, "frozen": frozen,
         "ready": readiness.is_ready(), "blockers": readiness.blockers(), "spare": readiness.report.spare_nodes,
         "blocked_wallets": readiness.blocked_wallets(),
         "stalled_wallets": readiness.warnings.stalled_wallets,
         "policy": {"version": policy.version, "hash": hex::encode(&policy.hash), "active": policy.active},
-        "suspended": info.suspended.iter().map(|one| json!({
-            "record": hex::encode(&one.record), "person": one.person, "credential": one.credential,
-            "by": one.by, "since_ms": one.since_ms,
+        "suspended": info.suspended.iter().map(|suspension| json!({
+            "record": hex::encode(&suspension.record), "person": suspension.person, "credential": suspension.credential,
+            "by": suspension.by, "since_ms": suspension.since_ms,
         })).collect::<Vec<_>>(),
         "software": info.software, "clock_ms": info.clock_ms, "clock": super::node::clock::object(info.clock.as_ref()),
         "convicted": info.convicted,
         "budgets": budgets.as_ref().map(|list| super::budgets::objects(&list.budgets)),
         "former_members": former.iter().map(former_members::object).collect::<Vec<_>>(),
-        "stopped": info.stopped.iter().map(|s| json!({
-            "signers": s.signers, "failures": s.failures, "last_ms": s.at_ms,
+        "stopped": info.stopped.iter().map(|set| json!({
+            "signers": set.signers, "failures": set.failures, "last_ms": set.at_ms,
         })).collect::<Vec<_>>(),
     });
     let fields = waiting.fields().into_iter().chain(fitness::fields(&assessment));
     Ok(fields.fold(Reply::new(human, json), |reply, (name, value)| reply.field(name, value)))
 }
 
-fn pair(pair: &v1::PairState) -> Value {
+fn node_object(node: &v1::NodeInfo, readiness: &Readiness) -> Value {
+    let pairs = node.status.iter().flat_map(|status| &status.pairs);
+    json!({
+        "index": node.index, "node_id": hex::encode(&node.node_id), "connected": node.connected,
+        "rtt_us": node.rtt_us, "clock_offset_ms": node.clock_offset_ms, "drained": node.drained,
+        "warnings": super::node::warnings(node),
+        "snapshot_warning": readiness.snapshot_warning(node),
+        "lowest_version": node.lowest_version, "highest_version": node.highest_version,
+        "ledger_entries": node.status.as_ref().map(|status| status.ledger_entries),
+        "pairs": Vec::from_iter(pairs.map(pair_object)),
+    })
+}
+
+fn pair_object(pair: &v1::PairState) -> Value {
     json!({
         "peer": pair.peer, "generation": pair.generation, "status": pair.status, "why": pair.why,
         "session": hex::encode(&pair.session), "at_ms": pair.at_ms, "strikes": pair.strikes,
@@ -136,7 +136,7 @@ fn alarms(info: &v1::ClusterInfo) -> String {
     if let Some(clock) = &info.clock {
         lines.push_str(&format!(
             "CLOCK     the coordinator: {}\n          correct the clock of its host\n",
-            super::node::clock::words(clock)
+            super::node::clock::describe(clock)
         ));
     }
 
@@ -157,10 +157,10 @@ fn alarms(info: &v1::ClusterInfo) -> String {
         ));
     }
 
-    for one in &info.suspended {
+    for suspension in &info.suspended {
         lines.push_str(&format!(
             "SUSPENDED credential {} of {}, by {} since {}\n          remove its key from the policy, or lift the suspension there with reinstate = [\"{}\"]\n",
-            one.credential, one.person, one.by, format_utc(one.since_ms), hex::encode(&one.record),
+            suspension.credential, suspension.person, suspension.by, format_utc(suspension.since_ms), hex::encode(&suspension.record),
         ));
     }
 

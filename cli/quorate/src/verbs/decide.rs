@@ -65,6 +65,7 @@ async fn decide(
         Ok(review) => review,
         Err(error) => return Err(explain_refusal(&client, id, error.into()).await),
     };
+
     let names = Names::of(&client, &review).await.unwrap_or_default();
     opaque::show_text(context.output, review.intent());
     show(context, &review, &names, decision);
@@ -72,13 +73,12 @@ async fn decide(
         return Err(Fail::new(Exit::Security, objection)
             .hint("nothing was signed; tell the operators. `quorate reject` still works"));
     }
-    if decision == Decision::Approve
-        && let Ok(retry) = RetryIntent::decode(&review.intent().raw_tx)
-    {
-        show_retried_transfer(context, &client, &retry).await?;
-    }
+
     let mut warnings = json!([]);
     if decision == Decision::Approve {
+        if let Ok(retry) = RetryIntent::decode(&review.intent().raw_tx) {
+            show_retried_transfer(context, &client, &retry).await?;
+        }
         opaque::check(context.output, review.intent(), expected)?;
         let found = Box::pin(check_recipients(&client, &review)).await?;
         found.show(context.output);
@@ -87,7 +87,8 @@ async fn decide(
 
     confirm(context, args, decision)?;
     let reply = sign(context, &client, &review, args, decision).await?;
-    let compared = review.readings().map(|it| readings::object(it, review.rendered()));
+    let compared =
+        review.readings().map(|comparison| readings::object(comparison, review.rendered()));
     let reply = reply.field("readings", json!(compared));
     Ok(reply.field("recipient_warnings", warnings))
 }
@@ -115,7 +116,7 @@ fn removed_initiator(reasons: &[Reason]) -> Option<Fail> {
 
 async fn check_recipients(client: &Client, review: &Review) -> Result<RecipientWarnings, Fail> {
     let transaction = review.transaction();
-    let transfers = transaction.transfers.iter().map(|it| (it.kind, it.to));
+    let transfers = transaction.transfers.iter().map(|transfer| (transfer.kind, transfer.to));
     let mut payees = Payee::of_request(review.intent(), transfers);
     payees.extend(Payee::token_owners(transaction));
 
@@ -150,9 +151,8 @@ async fn sign(
         ))),
     };
 
-    let signed = match people::sign(context, &args.person, fresh, check)? {
-        Signing::Done(signed) => signed,
-        Signing::Written => return Ok(request::written(args)),
+    let Signing::Done(signed) = people::sign(context, &args.person, fresh, check)? else {
+        return Ok(request::ssh_body_written(args));
     };
 
     if let Some(path) = &args.out {
@@ -202,7 +202,7 @@ pub(super) async fn send(
         signed.person(),
         status.why(),
     );
-    Ok(Reply::new(human, request::object(&status)))
+    Ok(Reply::new(human, request::report::object(&status)))
 }
 
 /// Shows the locally decoded request on standard error, so that it is visible with `--json` too.
@@ -221,8 +221,9 @@ fn show(context: &Context, review: &Review, names: &Names, decision: Decision) {
     }
 
     // Missing approvals without named approvers are a demand of the risk gate.
-    let is_from_gate =
-        |it: &&Reason| it.code == Code::ApprovalsMissing.as_str() && it.remedy.is_empty();
+    let is_from_gate = |reason: &&Reason| {
+        reason.code == Code::ApprovalsMissing.as_str() && reason.remedy.is_empty()
+    };
     for reason in review.status().reasons.iter().filter(is_from_gate) {
         let text: String =
             reason.message.chars().filter(|c| matches!(c, ' '..='~')).take(400).collect();
@@ -247,7 +248,8 @@ async fn show_retried_transfer(
     }
 
     let transfer = client.transfer(RequestId::from_bytes(retry.transfer.digest())).await?;
-    let (state, detail) = (transfer.state, printable(&transfer.detail));
+    let state = transfer.state;
+    let detail = printable(&transfer.detail);
     context.output.must_see(&format!("The coordinator reports the transfer as {state}: {detail}"));
     let hashes = transfer.attempts.iter().map(|attempt| &attempt.transaction_hash);
     for hash in hashes.filter(|hash| !hash.is_empty()) {

@@ -23,7 +23,8 @@ pub(super) fn run(command: &DeviceCommand) -> Result<Reply, Fail> {
         DeviceCommand::Keygen(args) => write(&args.to, |file| file.generate(args.curve)),
         DeviceCommand::Import(args) => {
             let key = secret(&args.key)?;
-            let (from, out) = (args.key.display(), args.to.out.display());
+            let from = args.key.display();
+            let out = args.to.out.display();
             Ok(write(&args.to, |file| file.import(&key))?.line(&format!(
                 "replace {from} with {out}; unlike a newly generated key, this one remains in every copy of the old file"
             )))
@@ -82,16 +83,19 @@ fn write(
 }
 
 fn describe(path: &Path, file: &KeyFile) -> Reply {
-    let (kind, public) = (file.device().kind(), file.public());
+    let kind = file.device().kind();
+    let public = file.public();
     let pin = SpkiPin::of_spki(&public.spki()).to_string();
     let mut human = format!(
         "{} references a key that passed a test signature ({kind}, {})\npin, as a TLS key   {pin}",
         path.display(),
         public.curve()
     );
-    let point = public.as_bytes().try_into().ok();
-    let credential = point.filter(|_| public.curve() == Curve::Ed25519);
-    let credential = credential.map(CredentialKey::Ed25519);
+
+    let credential = match public.as_bytes().try_into() {
+        Ok(point) if public.curve() == Curve::Ed25519 => Some(CredentialKey::Ed25519(point)),
+        _ => None,
+    };
     if let Some(key) = &credential {
         let code = key.check_code();
         human.push_str(&format!("\nkey, in the policy  {key}\ncheck code          {code}"));

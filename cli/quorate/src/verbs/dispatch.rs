@@ -53,37 +53,37 @@ pub(crate) fn start(
 /// The source from which a subcommand reads the cluster's state.
 fn source_of(command: &Command) -> Source {
     match command {
-        Command::Address(AddressCommand::Add(it)) => it.source(),
-        Command::Address(AddressCommand::Import(it)) => it.source(),
-        Command::Address(AddressCommand::Remove(it)) => it.source(),
-        Command::Approve(it) => it.source_with_request(),
-        Command::Key(KeyCommand::Address(it)) => {
-            it.state.clone().map_or(Source::Coordinator, Source::File)
+        Command::Address(AddressCommand::Add(args)) => args.source(),
+        Command::Address(AddressCommand::Import(args)) => args.source(),
+        Command::Address(AddressCommand::Remove(args)) => args.source(),
+        Command::Approve(args) => args.source_with_request(),
+        Command::Key(KeyCommand::Address(args)) => {
+            args.state.clone().map_or(Source::Coordinator, Source::File)
         }
-        Command::Key(KeyCommand::Export(it)) => it.source(),
-        Command::Key(KeyCommand::Refresh(it)) => it.source(),
-        Command::Key(KeyCommand::Reshare(it)) => it.source(),
-        Command::Key(KeyCommand::Retire(it)) => it.source(),
-        Command::Node(NodeCommand::Replace(it)) => it.source(),
-        Command::Node(NodeCommand::Pair(PairCommand::Renew(it))) => it.source(),
-        Command::Policy(PolicyCommand::Blocklist(BlocklistCommand::Import(it))) => it.source(),
-        Command::Policy(PolicyCommand::Sign(it)) => {
-            it.state.clone().map_or(Source::Coordinator, Source::File)
+        Command::Key(KeyCommand::Export(args)) => args.source(),
+        Command::Key(KeyCommand::Refresh(args)) => args.source(),
+        Command::Key(KeyCommand::Reshare(args)) => args.source(),
+        Command::Key(KeyCommand::Retire(args)) => args.source(),
+        Command::Node(NodeCommand::Replace(args)) => args.source(),
+        Command::Node(NodeCommand::Pair(PairCommand::Renew(args))) => args.source(),
+        Command::Policy(PolicyCommand::Blocklist(BlocklistCommand::Import(args))) => args.source(),
+        Command::Policy(PolicyCommand::Sign(args)) => {
+            args.state.clone().map_or(Source::Coordinator, Source::File)
         }
-        Command::Proposal(ProposalCommand::Sign(it)) => it.key_operation.source(),
-        Command::Reject(it) => it.source_with_request(),
-        Command::Request(RequestCommand::Cancel(SignOrSend::Sign(it))) if it.out.is_some() => {
+        Command::Proposal(ProposalCommand::Sign(args)) => args.key_operation.source(),
+        Command::Reject(args) => args.source_with_request(),
+        Command::Request(RequestCommand::Cancel(SignOrSend::Sign(args))) if args.out.is_some() => {
             Source::ClusterFile
         }
-        Command::Request(RequestCommand::Submit(it)) => it.source(),
-        Command::Tighten(TightenCommand::Delay(it)) => it.source(),
-        Command::Tighten(TightenCommand::Deny(it)) => it.source(),
-        Command::Tighten(TightenCommand::Limit(it)) => it.source(),
-        Command::Unfreeze(it) => it.source(),
-        Command::Wallet(it) => match &**it {
-            WalletCommand::NonceAccount(NonceAccountCommand::Advance(it)) => it.source(),
-            WalletCommand::NonceAccount(NonceAccountCommand::Close(it)) => it.source(),
-            WalletCommand::NonceAccount(NonceAccountCommand::Create(it)) => it.source(),
+        Command::Request(RequestCommand::Submit(args)) => args.source(),
+        Command::Tighten(TightenCommand::Delay(args)) => args.source(),
+        Command::Tighten(TightenCommand::Deny(args)) => args.source(),
+        Command::Tighten(TightenCommand::Limit(args)) => args.source(),
+        Command::Unfreeze(args) => args.source(),
+        Command::Wallet(command) => match &**command {
+            WalletCommand::NonceAccount(NonceAccountCommand::Advance(args)) => args.source(),
+            WalletCommand::NonceAccount(NonceAccountCommand::Close(args)) => args.source(),
+            WalletCommand::NonceAccount(NonceAccountCommand::Create(args)) => args.source(),
             _ => Source::Coordinator,
         },
         _ => Source::Coordinator,
@@ -93,61 +93,67 @@ fn source_of(command: &Command) -> Source {
 fn dispatch(context: &Context, profile: Option<OsString>, command: Command) -> Running<'_> {
     let output = context.output;
     match command {
-        Command::Demo(it) => Box::pin(async move { demo::run(&it, output).await }),
-        Command::Setup(it) => Box::pin(async move { setup::run(output, &it).await }),
-        Command::Cluster(it) => Box::pin(cluster::run(context, it)),
+        Command::Demo(args) => Box::pin(async move { demo::run(&args, output).await }),
+        Command::Setup(command) => Box::pin(async move { setup::run(output, &command).await }),
+        Command::Cluster(command) => Box::pin(cluster::run(context, command)),
         Command::Status => {
             Box::pin(cluster::run(context, ClusterCommand::Status { nagios: false }))
         }
-        Command::Install(it) => Box::pin(async move { install::run(&it) }),
-        Command::Node(it) => Box::pin(node::run(context, it)),
-        Command::Coordinator(it) => Box::pin(services::coordinator(it)),
-        Command::Relayer(it) => Box::pin(relayer::run(context, it)),
-        Command::Watcher(it) => Box::pin(relayer::run_watcher(context, it)),
-        Command::Risk(it) => Box::pin(risk::run(context, it)),
-        Command::Cert(it) => Box::pin(async move { cert::run(context, &it).await }),
-        Command::Key(it) => Box::pin(key::run(context, it)),
-        Command::Backup(it) => Box::pin(backup::run(context, it)),
-        Command::CheckConfig(it) => Box::pin(async move { check::run(&it) }),
-        Command::Login(it) => {
-            Box::pin(async move { login::login(context, profile.as_deref(), &it).await })
+        Command::Install(args) => Box::pin(async move { install::run(&args) }),
+        Command::Node(command) => Box::pin(node::run(context, command)),
+        Command::Coordinator(command) => Box::pin(services::coordinator(command)),
+        Command::Relayer(command) => Box::pin(relayer::run(context, command)),
+        Command::Watcher(command) => Box::pin(relayer::run_watcher(context, command)),
+        Command::Risk(command) => Box::pin(risk::run(context, command)),
+        Command::Cert(command) => Box::pin(async move { cert::run(context, &command).await }),
+        Command::Key(command) => Box::pin(key::run(context, command)),
+        Command::Backup(command) => Box::pin(backup::run(context, command)),
+        Command::CheckConfig(args) => Box::pin(async move { check::run(&args) }),
+        Command::Login(args) => {
+            Box::pin(async move { login::login(context, profile.as_deref(), &args).await })
         }
         Command::Logout => Box::pin(async move { login::logout(profile.as_deref()) }),
         Command::Whoami => Box::pin(async move { login::whoami(profile.as_deref()) }),
-        Command::Approve(it) => match it.args {
-            SignOrSend::Sign(it) => Box::pin(async move { decide::approve(context, &it).await }),
+        Command::Approve(args) => match args.args {
+            SignOrSend::Sign(args) => {
+                Box::pin(async move { decide::approve(context, &args).await })
+            }
             SignOrSend::Send(file) => send(context, Expected::Approve(file.request), file.path),
         },
-        Command::Reject(it) => match it.args {
-            SignOrSend::Sign(it) => Box::pin(async move { decide::reject(context, &it).await }),
+        Command::Reject(args) => match args.args {
+            SignOrSend::Sign(args) => Box::pin(async move { decide::reject(context, &args).await }),
             SignOrSend::Send(file) => send(context, Expected::Reject(file.request), file.path),
         },
-        Command::Policy(it) => Box::pin(policy::run(context, it)),
-        Command::Approver(it) => {
-            Box::pin(async move { policy::change::approver::run(context, &it).await })
+        Command::Policy(command) => Box::pin(policy::run(context, command)),
+        Command::Approver(command) => {
+            Box::pin(async move { policy::change::approver::run(context, &command).await })
         }
-        Command::Wallet(it) => Box::pin(wallet::run(context, *it)),
-        Command::Address(it) => Box::pin(async move { address::run(context, &it).await }),
-        Command::Proposal(it) => Box::pin(proposal::run(context, it)),
-        Command::Transfer(it) => Box::pin(transfer::run(context, *it)),
-        Command::Request(it) => Box::pin(request::run(context, it)),
-        Command::Freeze(SignOrSend::Sign(it)) => {
-            Box::pin(async move { freeze::freeze(context, &it).await })
+        Command::Wallet(command) => Box::pin(wallet::run(context, *command)),
+        Command::Address(command) => Box::pin(async move { address::run(context, &command).await }),
+        Command::Proposal(command) => Box::pin(proposal::run(context, command)),
+        Command::Transfer(args) => Box::pin(transfer::run(context, *args)),
+        Command::Request(command) => Box::pin(request::run(context, command)),
+        Command::Freeze(SignOrSend::Sign(args)) => {
+            Box::pin(async move { freeze::freeze(context, &args).await })
         }
         Command::Freeze(SignOrSend::Send(file)) => send(context, Expected::Freeze, file.path),
-        Command::Unfreeze(it) => Box::pin(async move { freeze::unfreeze(context, &it.args).await }),
-        Command::Suspend(SignOrSend::Sign(it)) => {
-            Box::pin(async move { suspend::run(context, &it).await })
+        Command::Unfreeze(args) => {
+            Box::pin(async move { freeze::unfreeze(context, &args.args).await })
+        }
+        Command::Suspend(SignOrSend::Sign(args)) => {
+            Box::pin(async move { suspend::run(context, &args).await })
         }
         Command::Suspend(SignOrSend::Send(StatementFile { path, holder, credential, .. })) => {
             send(context, Expected::Suspend { holder, credential }, path)
         }
-        Command::Tighten(it) => Box::pin(async move { policy::tighten::run(context, &it).await }),
-        Command::Books(it) => Box::pin(books::run(context, it)),
-        Command::Audit(it) => Box::pin(audit::run(context, it)),
-        Command::Receipt(it) => Box::pin(receipt::run(context, it)),
-        Command::Incident(it) => Box::pin(incident::run(context, it)),
-        Command::Help(it) => Box::pin(async move { help::run(&it) }),
+        Command::Tighten(command) => {
+            Box::pin(async move { policy::tighten::run(context, &command).await })
+        }
+        Command::Books(command) => Box::pin(books::run(context, command)),
+        Command::Audit(command) => Box::pin(audit::run(context, command)),
+        Command::Receipt(command) => Box::pin(receipt::run(context, command)),
+        Command::Incident(command) => Box::pin(incident::run(context, command)),
+        Command::Help(args) => Box::pin(async move { help::run(&args) }),
     }
 }
 

@@ -133,7 +133,7 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
             bundle.add_policies(&client).await?;
             let most = usize::try_from(args.max_requests).unwrap_or(usize::MAX);
             let patience = Duration::from_millis(args.patience.as_ms());
-            bundle.add_requests(&client, most, patience, super::request::object).await?;
+            bundle.add_requests(&client, most, patience, super::request::report::object).await?;
             bundle.add_checkpoints(&client).await?;
         }
         Err(fail) => {

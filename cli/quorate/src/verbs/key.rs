@@ -65,8 +65,9 @@ pub(crate) async fn run(context: &Context, command: KeyCommand) -> Result<Reply,
         KeyCommand::ExportOpen(args) => export::open_file(context, &args),
         KeyCommand::Retire(WithState { args, .. }) => {
             let client = context.connect("operator").await?;
-            let matter = ceremony::draft_retirement(&client.key(&args.key).await?, &args.reason)?;
-            order::place(context, &client, &KeyOperation::Retire(matter), &args.order).await
+            let retirement =
+                ceremony::draft_retirement(&client.key(&args.key).await?, &args.reason)?;
+            order::place(context, &client, &KeyOperation::Retire(retirement), &args.order).await
         }
     }
 }
@@ -80,8 +81,8 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
 
     let progress = Progress::spinner(context.output, "generating the key on its nodes");
     let end = client
-        .create_key_on(&args.nodes, &args.name, &args.scheme, threshold, |told| {
-            progress.message(&format!("key generation: {}", told.stage));
+        .create_key_on(&args.nodes, &args.name, &args.scheme, threshold, |update| {
+            progress.message(&format!("key generation: {}", update.stage));
         })
         .await?;
     let info = wait_for_confirmations(&client, &args.name).await?;
@@ -99,7 +100,7 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
         ));
     }
 
-    let (is_fit, chains) = new_key_chains(context, &client, &info, &key).await;
+    let NewKeyFunding { is_fit, chains } = check_new_key(context, &client, &info, &key).await;
     let shown = addresses(&key.child(&keys::path("m")?)?, chains.as_deref().unwrap_or_default())?;
     let refusal = chains.as_ref().err().map(withheld);
     let confirmed = Confirmations::new(&client, &info);
@@ -110,7 +111,7 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
          To use it, add a wallet for it to the policy: `quorate wallet add --help`",
         args.name,
         args.scheme,
-        lines(&shown),
+        address_lines(&shown),
         withheld_line(refusal.as_deref()),
         confirmed.line,
     );
@@ -118,48 +119,63 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
     let chain_code = chains.is_ok().then(|| hex::encode(key.chain_code()));
     let json = json!({
         "name": args.name, "key_id": key_id, "scheme": args.scheme, "threshold": threshold,
-        "public_key": public_key, "address": default_address(&shown), "addresses": object_of(&shown),
+        "public_key": public_key, "address": default_address(&shown), "addresses": addresses_by_chain(&shown),
         "chain_code": chain_code, "request_id": hex::encode(&end.request_id),
-        "confirmed_by": confirmed.json, "confirmed": confirmed.enough,
+        "confirmed_by": confirmed.json, "confirmed": confirmed.reach_threshold,
         "fit_for_funds": is_fit, "addresses_withheld": refusal,
     });
     Ok(Reply::new(human, json))
 }
 
-/// Returns the JSON field `fit_for_funds`, and the chains on which a new key's addresses are shown.
-async fn new_key_chains(
+/// What the nodes confirm about funding a new key.
+struct NewKeyFunding {
+    /// The JSON field `fit_for_funds`.
+    is_fit: Option<bool>,
+    /// The chains on which its addresses are shown, or why they are withheld.
+    chains: Result<Vec<Chain>, Fail>,
+}
+
+async fn check_new_key(
     context: &Context,
     client: &Client,
     info: &KeyInfo,
     key: &PublicKey,
-) -> (Option<bool>, Result<Vec<Chain>, Fail>) {
+) -> NewKeyFunding {
     match AddressChains::fetch(context, client, None).await {
-        Ok(chains) => (chains.funding.is_fit, chains.of_new_key(info, key)),
-        Err(fail) => (None, Err(fail)),
+        Ok(chains) => {
+            NewKeyFunding { is_fit: chains.funding.is_fit, chains: chains.of_new_key(info, key) }
+        }
+        Err(fail) => NewKeyFunding { is_fit: None, chains: Err(fail) },
     }
 }
 
-/// Returns each chain's name with a child's address on it.
-fn addresses(child: &Child, chains: &[Chain]) -> Result<Vec<(String, String)>, Fail> {
-    let names = chains.iter().map(Chain::to_string);
-    names.map(|name| Ok((name.clone(), child.address(&name)?))).collect()
+struct ChainAddress {
+    chain: String,
+    address: String,
 }
 
-fn lines(addresses: &[(String, String)]) -> String {
-    addresses.iter().map(|(chain, address)| format!("address     {address}  ({chain})\n")).collect()
+/// Returns a child's address on each chain.
+fn addresses(child: &Child, chains: &[Chain]) -> Result<Vec<ChainAddress>, Fail> {
+    let names = chains.iter().map(Chain::to_string);
+    names.map(|chain| Ok(ChainAddress { address: child.address(&chain)?, chain })).collect()
+}
+
+fn address_lines(addresses: &[ChainAddress]) -> String {
+    let line = |ChainAddress { chain, address }: &_| format!("address     {address}  ({chain})\n");
+    addresses.iter().map(line).collect()
 }
 
 fn withheld_line(refusal: Option<&str>) -> String {
     refusal.map(|cause| format!("addresses   withheld: {cause}\n")).unwrap_or_default()
 }
 
-fn object_of(addresses: &[(String, String)]) -> Value {
-    addresses.iter().cloned().collect()
+fn addresses_by_chain(addresses: &[ChainAddress]) -> Value {
+    addresses.iter().map(|shown| (shown.chain.as_str(), shown.address.as_str())).collect()
 }
 
 /// The address on the scheme's most common chain.
-fn default_address(addresses: &[(String, String)]) -> Option<&str> {
-    addresses.last().map(|(_, address)| address.as_str())
+fn default_address(addresses: &[ChainAddress]) -> Option<&str> {
+    addresses.last().map(|shown| shown.address.as_str())
 }
 
 /// The JSON field `address`, derived locally: the one that the coordinator reports is not signed.
@@ -196,7 +212,7 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
 
     let chains = AddressChains::fetch(context, &client, None).await.ok();
     let address_of = |info: &KeyInfo| {
-        let key = public(info).ok()??;
+        let key = checked_key(info).ok()??;
         root_address(&key, &chains.as_ref()?.default_chains(info, &key).ok()?).ok()
     };
     let objects = keys.iter().map(|info| object(info, address_of(info).as_ref(), now_ms));
@@ -210,7 +226,7 @@ const CONFIRMED_WITHIN: Duration = Duration::from_secs(10);
 struct Confirmations {
     line: String,
     json: Value,
-    enough: bool,
+    reach_threshold: bool,
 }
 
 impl Confirmations {
@@ -218,7 +234,7 @@ impl Confirmations {
         let nodes = keys::confirmed_by(client.cluster(), info);
         Self {
             line: format!("confirmed   by the signatures of nodes {nodes:?}\n"),
-            enough: nodes.len() >= usize::from(client.cluster().threshold),
+            reach_threshold: nodes.len() >= usize::from(client.cluster().threshold),
             json: json!(nodes),
         }
     }
@@ -226,12 +242,12 @@ impl Confirmations {
 
 /// Fetches a new key, waiting for its nodes' confirmations.
 async fn wait_for_confirmations(client: &Client, name: &str) -> Result<KeyInfo, Fail> {
-    let waited = std::time::Instant::now();
+    let started = std::time::Instant::now();
     loop {
         let info = client.key(name).await?;
         let confirmed = keys::confirmed_by(client.cluster(), &info).len();
         if confirmed >= usize::from(client.cluster().threshold)
-            || waited.elapsed() > CONFIRMED_WITHIN
+            || started.elapsed() > CONFIRMED_WITHIN
         {
             return Ok(info);
         }
@@ -246,8 +262,9 @@ async fn find(client: &Client, wanted: &str) -> Result<KeyInfo, Fail> {
 /// Selects the single key with this name, id or id prefix. Aborted generations leave their name
 /// free, so the latest of them is chosen only if nothing else matches.
 fn select(keys: Vec<KeyInfo>, wanted: &str) -> Result<KeyInfo, Fail> {
-    let matching =
-        keys.into_iter().filter(|k| k.name == wanted || hex::encode(&k.key_id).starts_with(wanted));
+    let matching = keys
+        .into_iter()
+        .filter(|key| key.name == wanted || hex::encode(&key.key_id).starts_with(wanted));
     let (mut aborted, mut found): (Vec<_>, Vec<_>) =
         matching.partition(|key| key.is(KeyStatus::Aborted));
     match (found.pop().or_else(|| aborted.pop()), found.pop()) {
@@ -259,7 +276,7 @@ fn select(keys: Vec<KeyInfo>, wanted: &str) -> Result<KeyInfo, Fail> {
 
 /// Decodes an active key's package, and checks it against the id and public key that the
 /// coordinator reports.
-fn public(info: &KeyInfo) -> Result<Option<PublicKey>, Fail> {
+fn checked_key(info: &KeyInfo) -> Result<Option<PublicKey>, Fail> {
     if info.public_package.is_empty() {
         return Ok(None);
     }
@@ -294,7 +311,7 @@ impl WalletKey {
             Fail::new(Exit::Unavailable, message).hint("`quorate key list` shows the keys")
         };
         let info = listed.iter().find(|info| *info.key_id == wallet.key_id).ok_or_else(inactive)?;
-        let key = public(info)?.ok_or_else(inactive)?;
+        let key = checked_key(info)?.ok_or_else(inactive)?;
         funding.check_key(info, wallet.chain)?;
 
         let path = DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?;
@@ -307,7 +324,7 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     let path = keys::path(&args.path)?;
     let client = context.connect("operator").await?;
     let info = find(&client, &args.key).await?;
-    let key = public(&info)?;
+    let key = checked_key(&info)?;
 
     if let (Some(path), Some(_)) = (&args.package, &key) {
         let text = format!("{}\n", hex::encode(&info.public_package));
@@ -353,7 +370,7 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     Ok(reply
         .field("fit_for_funds", is_fit.into())
         .field("confirmed_by", confirmed.json)
-        .field("confirmed", confirmed.enough.into()))
+        .field("confirmed", confirmed.reach_threshold.into()))
 }
 
 /// Adds the addresses at a path, and the data that derives them, to the output of `key show`.
@@ -373,7 +390,7 @@ fn show_addresses(
     if !path.indices().is_empty() {
         human.push_str(&format!("path        {path}\nchild key   {child_key}\n"));
     }
-    human.push_str(&lines(&shown));
+    human.push_str(&address_lines(&shown));
     human.push_str(&watched.lines());
 
     Ok(reply
@@ -382,7 +399,7 @@ fn show_addresses(
         .field("descriptors", watched.json())
         .field("path", path.to_string().into())
         .field("child_key", child_key.into())
-        .field("addresses", object_of(&shown))
+        .field("addresses", addresses_by_chain(&shown))
         .field("addresses_withheld", Value::Null))
 }
 
@@ -390,21 +407,21 @@ async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result
     let path = keys::path(&args.path)?;
     let client = context.connect("operator").await?;
     let info = find(&client, name).await?;
-    let key = public(&info)?.ok_or_else(|| {
+    let key = checked_key(&info)?.ok_or_else(|| {
         Fail::new(
             Exit::Unavailable,
             format_args!("key {} is {} and has no address yet", info.name, info.state),
         )
     })?;
 
-    let safe = AddressChains::fetch(context, &client, Some(args)).await?;
+    let source = AddressChains::fetch(context, &client, Some(args)).await?;
     let chains = match &args.chain {
         Some(name) => {
             let chain = Chain::parse(name).map_err(Fail::invalid)?;
-            safe.check(&info, chain)?;
+            source.check(&info, chain)?;
             vec![chain]
         }
-        None => safe.default_chains(&info, &key)?,
+        None => source.default_chains(&info, &key)?,
     };
 
     let watched = WatchOnlyWallet::new(&key, &chains, &path);
@@ -419,7 +436,7 @@ async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result
     let mut rows = Vec::new();
     for path in &paths {
         let child = key.child(path)?;
-        for (chain, address) in addresses(&child, &chains)? {
+        for ChainAddress { chain, address } in addresses(&child, &chains)? {
             human.push_str(&format!("{address}  {path}  {chain}\n"));
             rows.push(json!({
                 "path": path.to_string(), "chain": chain, "address": address,
@@ -429,14 +446,14 @@ async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result
     }
 
     // On standard error, so that every line of standard output is an address.
-    let how = watched.lines();
-    if !how.is_empty() && !context.output.is_json() {
-        context.output.note(how.trim_end());
+    let descriptors = watched.lines();
+    if !descriptors.is_empty() && !context.output.is_json() {
+        context.output.note(descriptors.trim_end());
     }
 
     let json = json!({
         "key": info.name, "key_id": hex::encode(&info.key_id), "addresses": rows,
-        "confirmed": true, "descriptors": watched.json(), "fit_for_funds": safe.funding.is_fit,
+        "confirmed": true, "descriptors": watched.json(), "fit_for_funds": source.funding.is_fit,
     });
     Ok(Reply::new(human, json))
 }
@@ -450,10 +467,10 @@ fn holders(key: &KeyInfo) -> String {
         .map(|holder| match &holder.state {
             _ if !holder.connected => format!("{} (away)", holder.node),
             // A new key is pending until its holder's next status report.
-            Some(told)
-                if !matches!(told.state(), Some(ShareState::Active | ShareState::Pending)) =>
+            Some(update)
+                if !matches!(update.state(), Some(ShareState::Active | ShareState::Pending)) =>
             {
-                format!("{} ({})", holder.node, told.state)
+                format!("{} ({})", holder.node, update.state)
             }
             _ => holder.node.to_string(),
         })

@@ -29,7 +29,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the file that `--profile` selects, and whether it was given as a path.
 fn locate(selected: Option<&OsStr>) -> Result<(PathBuf, bool), Fail> {
-    let selector = selected.filter(|it| !it.is_empty()).map(OsStr::to_string_lossy);
+    let selector = selected.filter(|selector| !selector.is_empty()).map(OsStr::to_string_lossy);
     let selector = selector.as_deref().unwrap_or(profile::DEFAULT);
     Ok((profile::path_of(selector)?, profile::is_file(selector)))
 }
@@ -108,29 +108,32 @@ pub(super) fn whoami(selected: Option<&OsStr>) -> Result<Reply, Fail> {
 
 fn describe(path: &Path, profile: &Profile) -> Reply {
     let text = |path: &Path| path.display().to_string();
-    let (identity, trust) = (profile.identity.as_deref(), profile.trust.as_deref());
-    let (person, initiator) = (profile.person.as_ref(), profile.initiator.as_ref());
-    let rows = [
-        ("profile", Some(text(path))),
-        ("cluster", Some(format!("{}, {}", profile.cluster_id, text(&profile.cluster)))),
-        ("identity", identity.map(text)),
-        ("trust", trust.map(text)),
-        (
-            "person",
-            person.map(|it| format!("{}, credential {}, {}", it.id, it.credential, text(&it.key))),
-        ),
-        ("initiator", initiator.map(|it| format!("{}, {}", it.id, text(&it.key)))),
-    ];
-    let rows = rows.into_iter().filter_map(|(name, value)| Some(format!("{name:12}{}\n", value?)));
-    let person =
-        person.map(|it| json!({"id": it.id, "credential": it.credential, "key": text(&it.key)}));
-    let initiator = initiator.map(|it| json!({"id": it.id, "key": text(&it.key)}));
+    let identity = profile.identity.as_deref();
+    let trust = profile.trust.as_deref();
+    let mut human = String::new();
+    let mut row = |name: &str, value: String| human.push_str(&format!("{name:12}{value}\n"));
+    row("profile", text(path));
+    row("cluster", format!("{}, {}", profile.cluster_id, text(&profile.cluster)));
+    if let Some(identity) = identity {
+        row("identity", text(identity));
+    }
+    if let Some(trust) = trust {
+        row("trust", text(trust));
+    }
+    if let Some(Person { id, credential, key }) = &profile.person {
+        row("person", format!("{id}, credential {credential}, {}", text(key)));
+    }
+    if let Some(Initiator { id, key }) = &profile.initiator {
+        row("initiator", format!("{id}, {}", text(key)));
+    }
+
     let json = json!({
         "profile": text(path), "cluster": text(&profile.cluster), "cluster_id": profile.cluster_id,
         "identity": identity.map(text), "trust": trust.map(text),
-        "person": person, "initiator": initiator,
+        "person": profile.person.as_ref().map(|person| json!({"id": person.id, "credential": person.credential, "key": text(&person.key)})),
+        "initiator": profile.initiator.as_ref().map(|initiator| json!({"id": initiator.id, "key": text(&initiator.key)})),
     });
-    Reply::new(rows.collect::<String>(), json)
+    Reply::new(human, json)
 }
 
 /// Keeps symbolic links, so that a mounted secret can be rotated.
@@ -143,11 +146,16 @@ fn absolute(path: &Path) -> Result<PathBuf, Fail> {
 /// The policy comes from the coordinator unverified. It only catches mistakes: the nodes check
 /// every signature against their own policy.
 struct EnrolledKeys {
-    /// The holder, the credential and its public key.
-    entries: Vec<(String, String, CredentialKey)>,
+    entries: Vec<EnrolledKey>,
     /// The reason why the active policy is unavailable.
     unavailable: Option<String>,
     warnings: Vec<String>,
+}
+
+struct EnrolledKey {
+    holder: String,
+    credential: String,
+    key: CredentialKey,
 }
 
 impl EnrolledKeys {
@@ -162,22 +170,26 @@ impl EnrolledKeys {
         let policy = policy.and_then(|info| Document::parse(&info.document).map_err(Fail::invalid));
 
         let mut entries = Vec::new();
+        let mut add = |holder: &str, credential: &str, key| {
+            entries.push(EnrolledKey {
+                holder: holder.to_owned(),
+                credential: credential.to_owned(),
+                key,
+            });
+        };
         if let Ok(policy) = &policy {
             for person in policy.people().values() {
-                let keys = person.credentials.iter();
-                entries.extend(
-                    keys.map(|(id, key)| (person.id.to_string(), id.to_string(), key.clone())),
-                );
+                for (id, key) in &person.credentials {
+                    add(person.id.as_str(), id.as_str(), key.clone());
+                }
             }
-            entries.extend(policy.machines().values().map(|it| {
-                (it.id.to_string(), MACHINE_CREDENTIAL.to_owned(), CredentialKey::Ed25519(it.key))
-            }));
+            for machine in policy.machines().values() {
+                add(machine.id.as_str(), MACHINE_CREDENTIAL, CredentialKey::Ed25519(machine.key));
+            }
         } else {
-            let governors = cluster.genesis.governors.iter();
-            entries.extend(
-                governors
-                    .map(|it| (it.person.to_string(), it.credential.to_string(), it.key.clone())),
-            );
+            for governor in &cluster.genesis.governors {
+                add(governor.person.as_str(), governor.credential.as_str(), governor.key.clone());
+            }
         }
 
         let unavailable = policy.err().map(|fail| printable(&fail.message));
@@ -191,15 +203,16 @@ impl EnrolledKeys {
         name: Option<&PrincipalId>,
         credential: Option<&CredentialId>,
     ) -> Result<Person, Fail> {
-        let (public, shown) = (device_key::public_key(file)?, file.display());
-        let (name, credential) =
-            (name.map(PrincipalId::as_str), credential.map(CredentialId::as_str));
+        let public = device_key::public_key(file)?;
+        let shown = file.display();
+        let name = name.map(PrincipalId::as_str);
+        let credential = credential.map(CredentialId::as_str);
 
-        let found = self.entries.iter().find(|(_, _, key)| *key == public);
+        let found = self.entries.iter().find(|entry| entry.key == public);
         let (id, credential) = match (found, &self.unavailable, name) {
-            (Some((holder, enrolled, _)), ..) => {
-                if name.is_some_and(|it| it != holder)
-                    || credential.is_some_and(|it| it != enrolled)
+            (Some(EnrolledKey { holder, credential: enrolled, .. }), ..) => {
+                if name.is_some_and(|name| name != holder)
+                    || credential.is_some_and(|credential| credential != enrolled)
                 {
                     let message = format!("{shown} is the key of {holder}, credential {enrolled}");
                     return Err(Fail::new(Exit::NotAuthorised, message)

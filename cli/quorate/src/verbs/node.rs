@@ -2,35 +2,23 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use quorate_client::{
-    Client,
-    ceremony::{self, Change},
-};
+use quorate_client::Client;
 use quorate_node_cli::{
     clock::now_ms,
     commands::{self, init::StoreKind},
 };
-use quorate_policy::{
-    cluster::{ClusterFile, MAX_NODES, is_majority},
-    governance::KeyOperation,
-};
+use quorate_policy::cluster::{ClusterFile, MAX_NODES, is_majority};
 use quorate_proto::{
     states::{KeyStatus, ShareState, Stateful as _},
-    v1::{KeyHolder, KeyInfo, NodeInfo},
+    v1::{KeyHolder, NodeInfo},
 };
 use quorate_tls::pki::{Authority, Validity};
 use serde_json::{Value, json};
 
 pub(super) use self::waits::Waits;
-use super::{
-    cert::files::ClusterDir,
-    cluster::versions,
-    order, pair,
-    policy::change::node::{replace_quota_holder, retire},
-};
+use super::{cert::files::ClusterDir, cluster::versions, pair, policy::change::node::retire};
 use crate::{
-    args::{NodeCommand, NodeDrainArgs, NodeEnrollArgs, NodeReplaceArgs},
-    committee::committee,
+    args::{NodeCommand, NodeDrainArgs, NodeEnrollArgs, NodeStatusArgs},
     context::Context,
     enrollment::{HostRequests, Request},
     fail::{Exit, Fail},
@@ -40,6 +28,7 @@ use crate::{
 
 pub(crate) mod clock;
 mod records;
+mod replace;
 pub(super) mod waits;
 
 /// A certificate that expires within this many days causes a warning.
@@ -52,25 +41,7 @@ pub(crate) const WARN_DAYS: i64 = 14;
 pub(crate) async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail> {
     match command {
         NodeCommand::Run(args) => Ok(commands::run(args).await?),
-        NodeCommand::Status(args) => {
-            let client = context.connect("operator").await?;
-            let (info, mut waits) = (client.cluster_info().await?, Waits::fetch(&client).await?);
-            // A backend may read the status, but not the keys.
-            waits.add_outdated_shares(&client.keys().await.unwrap_or_default(), info.clock_ms);
-
-            let asked = |node: &&NodeInfo| args.index.is_none_or(|index| index == node.index);
-            let nodes: Vec<&NodeInfo> = info.nodes.iter().filter(asked).collect();
-            if nodes.is_empty() {
-                return Err(
-                    Fail::invalid("no such node").hint("use the node's index in the cluster file")
-                );
-            }
-
-            let human: String = nodes.iter().map(|node| line(node) + &waits.lines(node)).collect();
-            let nodes: Vec<Value> =
-                nodes.iter().map(|node| waits.add_to(object(node), node)).collect();
-            Ok(Reply::new(human, json!({"nodes": nodes})))
-        }
+        NodeCommand::Status(args) => status(context, &args).await,
         NodeCommand::Drain(args) => drain(context, &args).await,
         NodeCommand::Resume(args) => {
             let client = context.connect("operator").await?;
@@ -78,7 +49,7 @@ pub(crate) async fn run(context: &Context, command: NodeCommand) -> Result<Reply
             Ok(Reply::new(line(&node), object(&node)))
         }
         NodeCommand::Enroll(args) => enroll(context, &args),
-        NodeCommand::Replace(args) => replace(context, &args.args).await,
+        NodeCommand::Replace(args) => replace::run(context, &args.args).await,
         NodeCommand::Retire(args) => Box::pin(retire(context, &args)).await,
         NodeCommand::Order { args, despite_suspension: false } => {
             records::order(context, &args).await
@@ -97,6 +68,24 @@ pub(crate) async fn run(context: &Context, command: NodeCommand) -> Result<Reply
     }
 }
 
+async fn status(context: &Context, args: &NodeStatusArgs) -> Result<Reply, Fail> {
+    let client = context.connect("operator").await?;
+    let info = client.cluster_info().await?;
+    let mut waits = Waits::fetch(&client).await?;
+    // A backend may read the status, but not the keys.
+    waits.add_outdated_shares(&client.keys().await.unwrap_or_default(), info.clock_ms);
+
+    let asked = |node: &&NodeInfo| args.index.is_none_or(|index| index == node.index);
+    let nodes: Vec<&NodeInfo> = info.nodes.iter().filter(asked).collect();
+    if nodes.is_empty() {
+        return Err(Fail::invalid("no such node").hint("use the node's index in the cluster file"));
+    }
+
+    let human: String = nodes.iter().map(|node| line(node) + &waits.lines(node)).collect();
+    let nodes: Vec<Value> = nodes.iter().map(|node| waits.add_to(object(node), node)).collect();
+    Ok(Reply::new(human, json!({"nodes": nodes})))
+}
+
 async fn drain(context: &Context, args: &NodeDrainArgs) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
     let index = args.node.index;
@@ -105,18 +94,16 @@ async fn drain(context: &Context, args: &NodeDrainArgs) -> Result<Reply, Fail> {
         .iter()
         .map(|key| format!("key {key} has too few other available nodes: it cannot sign until this one is resumed\n"))
         .collect();
+
     if args.dry_run {
         human.push_str("nothing was changed");
         let json = json!({"dry_run": true, "index": index, "stuck_keys": stuck});
         return Ok(Reply::new(human, json));
     }
+
     let node = client.drain_node(index, true).await?;
     human.push_str(&line(&node));
-    let mut json = object(&node);
-    if let Value::Object(fields) = &mut json {
-        fields.insert("stuck_keys".to_owned(), stuck.into());
-    }
-    Ok(Reply::new(human, json))
+    Ok(Reply::new(human, object(&node)).field("stuck_keys", stuck.into()))
 }
 
 /// Returns the names of the keys that cannot sign while a node is drained.
@@ -139,9 +126,9 @@ async fn stuck_without(client: &Client, index: u32) -> Result<Vec<String>, Fail>
         let members = key.holders.iter().filter(|holder| holder.member);
         // A node may not have reported a new key yet.
         let signs = |holder: &&KeyHolder| {
-            let told = holder.state.as_ref();
+            let report = holder.state.as_ref();
             let holds = |state| matches!(state, Some(ShareState::Active | ShareState::Pending));
-            ready.contains(&holder.node) && told.is_none_or(|told| holds(told.state()))
+            ready.contains(&holder.node) && report.is_none_or(|report| holds(report.state()))
         };
         let left = members.clone().filter(signs).count();
         key.is(KeyStatus::Active)
@@ -152,112 +139,6 @@ async fn stuck_without(client: &Client, index: u32) -> Result<Vec<String>, Fail>
     Ok(keys.into_iter().map(|key| key.name).collect())
 }
 
-/// Formats a node's status as text.
-#[must_use]
-pub(crate) fn line(node: &NodeInfo) -> String {
-    let mut words = vec![if node.connected { "connected" } else { "away" }];
-    let status = node.status.clone().unwrap_or_default();
-    if node.drained {
-        words.push("drained");
-    }
-    if !status.catching_up.is_empty() {
-        words.push("catching up");
-    }
-
-    let policy = match status.policy.as_ref().map_or(0, |policy| policy.version) {
-        0 if node.status.is_none() => "policy unknown".to_owned(),
-        0 => "policy none".to_owned(),
-        version => format!("policy {version}"),
-    };
-
-    let mut text = format!(
-        "node {:<4} {:<12} {policy}{}, rtt {:.1} ms, clock {:+} ms, {} {}\n",
-        node.index,
-        words.join(", "),
-        if status.freeze.as_ref().is_some_and(|freeze| freeze.frozen) { ", frozen" } else { "" },
-        Duration::from_micros(node.rtt_us).as_secs_f64() * 1000.0,
-        node.clock_offset_ms,
-        status.keys.len(),
-        if status.keys.len() == 1 { "key" } else { "keys" },
-    );
-    for warning in warnings(node) {
-        text.push_str(&format!("  WARNING {warning}\n"));
-    }
-    text
-}
-
-/// Lists the problems at a node that need an operator's attention.
-#[must_use]
-pub(crate) fn warnings(node: &NodeInfo) -> Vec<String> {
-    let mut warnings =
-        Vec::from_iter(versions::of_node(node).map(|problem| format!("it {problem}")));
-    if let [behind @ .., next] = node.behind.as_slice() {
-        let said = format!("{}: {next}", behind.join("; "));
-        warnings.push(waits::one_line(&said));
-    }
-
-    let Some(status) = &node.status else {
-        return warnings;
-    };
-
-    if let Some(clock) = status.clock.as_ref().filter(|clock| !clock.fault.is_empty()) {
-        warnings.push(format!(
-            "it does not trust its clock: {}; correct the host's clock, or confirm it there if it is right: quorate node clock --config FILE --settle",
-            clock::words(clock)
-        ));
-    }
-
-    if !status.catching_up.is_empty() {
-        let warning = "it is new, restored or reverted, and does not sign until it has caught up";
-        warnings.push(warning.to_owned());
-    }
-
-    if node.connected && status.certificate_days < WARN_DAYS {
-        let ends = match status.certificate_days {
-            ..0 => "has expired".to_owned(),
-            // A node also reports 0 for a certificate that it cannot read.
-            0 => "expires within a day, or cannot be read".to_owned(),
-            days => format!("expires in {days} days"),
-        };
-        warnings.push(format!("its certificate {ends}: renew it with `quorate cert request` on its host, or with quorate cert rotate node-{}", node.index));
-    }
-
-    if status.free_bytes == 0 && status.free_bytes_least > 0 {
-        let warning = "it cannot write its store or its audit log and does not sign: check their disks and the node's journal";
-        warnings.push(warning.to_owned());
-    } else if status.free_bytes < status.free_bytes_least {
-        warnings.push(format!(
-            "its disk has {} bytes free, and it accepts no new work below {}",
-            status.free_bytes, status.free_bytes_least
-        ));
-    }
-    warnings
-}
-
-/// Formats a node's status as JSON.
-#[must_use]
-pub(crate) fn object(node: &NodeInfo) -> Value {
-    let status = node.status.clone().unwrap_or_default();
-    let keys: Vec<Value> = status
-        .keys
-        .iter()
-        .map(|key| {
-            json!({
-                "name": key.name, "state": key.state, "epoch": key.sharing.as_ref().map(|s| s.epoch),
-                "attempt": key.sharing.as_ref().map(|s| s.attempt), "index": key.index,
-            })
-        })
-        .collect();
-    json!({
-        "index": node.index, "node_id": hex::encode(&node.node_id), "connected": node.connected,
-        "drained": node.drained, "catching_up": !status.catching_up.is_empty(), "rtt_us": node.rtt_us,
-        "clock_offset_ms": node.clock_offset_ms, "clock": clock::object(status.clock.as_ref()),
-        "certificate_days": status.certificate_days,
-        "free_bytes": status.free_bytes, "policy_version": status.policy.as_ref().map(|policy| policy.version),
-        "frozen": status.freeze.as_ref().map(|freeze| freeze.frozen), "keys": keys, "warnings": warnings(node),
-    })
-}
-
 /// Returns the index of the next node, and allows a minority threshold if that node makes it one.
 pub(super) fn prepare_for_node(
     cluster: &mut ClusterFile,
@@ -265,12 +146,11 @@ pub(super) fn prepare_for_node(
 ) -> Result<u16, Fail> {
     let count = cluster.nodes.len().saturating_add(1);
     // Take the index after the highest, so that a removed node's index is not reused.
-    let last = cluster.nodes.iter().map(|node| node.index).max();
-    let index = last.unwrap_or(0).saturating_add(1);
+    let last = cluster.nodes.iter().map(|node| node.index).max().unwrap_or(0);
+    let index = last.saturating_add(1);
     if usize::from(index) > MAX_NODES {
         return Err(Fail::invalid(format_args!(
-            "node indexes end at {MAX_NODES}, and {} is in use",
-            last.unwrap_or(0)
+            "node indexes end at {MAX_NODES}, and {last} is in use"
         ))
         .hint("`quorate node replace` moves the shares of a lost node to another existing node"));
     }
@@ -301,6 +181,7 @@ fn enroll(context: &Context, args: &NodeEnrollArgs) -> Result<Reply, Fail> {
         return Err(Fail::new(Exit::Usage, "--recovery-key needs a .requests file in --from")
             .hint("nothing was signed; pass the file from `quorate setup host --join`"));
     }
+
     let mut cluster: ClusterFile = place.cluster.clone();
     let index = prepare_for_node(&mut cluster, args)?;
 
@@ -348,97 +229,110 @@ fn enroll(context: &Context, args: &NodeEnrollArgs) -> Result<Reply, Fail> {
     ))
 }
 
-async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fail> {
-    let client: Client = context.connect("operator").await?;
-    let cluster = context.cluster_file()?;
-    let propose_holders = || Box::pin(replace_quota_holder(context, &client, args));
-
-    let mut committees: Vec<(BTreeSet<u16>, Vec<KeyInfo>)> = Vec::new();
-    for key in client.keys().await? {
-        let named = args.keys.is_empty() || args.keys.contains(&key.name);
-        if !named
-            || key.public_package.is_empty()
-            || matches!(
-                key.state(),
-                Some(KeyStatus::Retired | KeyStatus::Exported | KeyStatus::Conflict)
-            )
-        {
-            continue;
-        }
-        let held = committee(&cluster, &key)?;
-        if !held.contains(&args.old) {
-            continue;
-        }
-        match committees.iter_mut().find(|(nodes, _)| *nodes == held) {
-            Some((_, keys)) => keys.push(key),
-            None => committees.push((held, vec![key])),
-        }
+/// Formats a node's status as text.
+#[must_use]
+pub(crate) fn line(node: &NodeInfo) -> String {
+    let mut words = vec![if node.connected { "connected" } else { "away" }];
+    let status = node.status.clone().unwrap_or_default();
+    if node.drained {
+        words.push("drained");
+    }
+    if !status.catching_up.is_empty() {
+        words.push("catching up");
     }
 
-    let (held, keys) = match committees.as_slice() {
-        [] => {
-            // An earlier run may have ended after the reshare.
-            if args.keys.is_empty()
-                && let Some(proposal) = propose_holders().await?
-            {
-                return Ok(proposal);
-            }
-            return Err(Fail::invalid(format_args!(
-                "node {} holds none of the selected keys",
-                args.old
-            ))
-            .hint("there is nothing to replace; `quorate node status` shows which node holds which key"));
-        }
-        [one] => one,
-        _ => {
-            return Err(Fail::new(Exit::Usage, "the node's keys are held by different committees")
-                .hint("an order covers one committee: select the keys with --key"));
-        }
+    let policy = match status.policy.as_ref().map_or(0, |policy| policy.version) {
+        0 if node.status.is_none() => "policy unknown".to_owned(),
+        0 => "policy none".to_owned(),
+        version => format!("policy {version}"),
     };
 
-    if held.contains(&args.new) {
-        return Err(Fail::new(
-            Exit::Usage,
-            format_args!("node {} already holds a share", args.new),
-        )
-        .hint("choose a node without one, or add one with `quorate node enroll`"));
+    let mut text = format!(
+        "node {:<4} {:<12} {policy}{}, rtt {:.1} ms, clock {:+} ms, {} {}\n",
+        node.index,
+        words.join(", "),
+        if status.freeze.as_ref().is_some_and(|freeze| freeze.frozen) { ", frozen" } else { "" },
+        Duration::from_micros(node.rtt_us).as_secs_f64() * 1000.0,
+        node.clock_offset_ms,
+        status.keys.len(),
+        if status.keys.len() == 1 { "key" } else { "keys" },
+    );
+    for warning in warnings(node) {
+        text.push_str(&format!("  WARNING {warning}\n"));
+    }
+    text
+}
+
+/// Lists the problems at a node that need an operator's attention.
+#[must_use]
+pub(crate) fn warnings(node: &NodeInfo) -> Vec<String> {
+    let mut warnings =
+        Vec::from_iter(versions::of_node(node).map(|problem| format!("it {problem}")));
+    if let [behind @ .., next] = node.behind.as_slice() {
+        let explanation = format!("{}: {next}", behind.join("; "));
+        warnings.push(waits::one_line(&explanation));
     }
 
-    let here: BTreeSet<u16> = client
-        .cluster_info()
-        .await?
-        .nodes
+    let Some(status) = &node.status else {
+        return warnings;
+    };
+
+    if let Some(clock) = status.clock.as_ref().filter(|clock| !clock.fault.is_empty()) {
+        warnings.push(format!(
+            "it does not trust its clock: {}; correct the host's clock, or confirm it there if it is right: quorate node clock --config FILE --settle",
+            clock::describe(clock)
+        ));
+    }
+
+    if !status.catching_up.is_empty() {
+        let warning = "it is new, restored or reverted, and does not sign until it has caught up";
+        warnings.push(warning.to_owned());
+    }
+
+    if node.connected && status.certificate_days < WARN_DAYS {
+        let ends = match status.certificate_days {
+            ..0 => "has expired".to_owned(),
+            // A node also reports 0 for a certificate that it cannot read.
+            0 => "expires within a day, or cannot be read".to_owned(),
+            days => format!("expires in {days} days"),
+        };
+        warnings.push(format!("its certificate {ends}: renew it with `quorate cert request` on its host, or with quorate cert rotate node-{}", node.index));
+    }
+
+    if status.free_bytes == 0 && status.free_bytes_least > 0 {
+        let warning = "it cannot write its store or its audit log and does not sign: check their disks and the node's journal";
+        warnings.push(warning.to_owned());
+    } else if status.free_bytes < status.free_bytes_least {
+        warnings.push(format!(
+            "its disk has {} bytes free, and it accepts no new work below {}",
+            status.free_bytes, status.free_bytes_least
+        ));
+    }
+    warnings
+}
+
+/// Formats a node's status as JSON.
+#[must_use]
+pub(crate) fn object(node: &NodeInfo) -> Value {
+    let status = node.status.clone().unwrap_or_default();
+    let keys: Vec<Value> = status
+        .keys
         .iter()
-        .filter(|node| node.connected)
-        .filter_map(|node| u16::try_from(node.index).ok())
+        .map(|key| {
+            json!({
+                "name": key.name, "state": key.state, "epoch": key.sharing.as_ref().map(|sharing| sharing.epoch),
+                "attempt": key.sharing.as_ref().map(|sharing| sharing.attempt), "index": key.index,
+            })
+        })
         .collect();
-    // The outgoing node does not deal: it is lost or not trusted.
-    let dealers: BTreeSet<u16> =
-        held.iter().copied().filter(|node| *node != args.old && here.contains(node)).collect();
-
-    let mut members = held.clone();
-    members.remove(&args.old);
-    members.insert(args.new);
-    let change = Change { members, threshold: 0, dealers, fresh_pairs: true };
-    let plan = ceremony::draft(&cluster, keys, &change)?;
-    let reply = order::place(context, &client, &KeyOperation::Reshare(plan), &args.order).await?;
-
-    // The reshare is placed, so a failure here must not hide its id.
-    let (text, proposal) = match propose_holders().await {
-        Ok(None) => return Ok(reply),
-        Ok(Some(proposal)) => {
-            let proposal = proposal.into_json();
-            let next = proposal.get("next").and_then(Value::as_str);
-            let next = next.unwrap_or("quorate proposal list");
-            (format!("the new quota holders are proposed too; next: {next}"), proposal)
-        }
-        Err(fail) => {
-            let hint = fail.hint.as_deref().unwrap_or("repeat this command after the reshare");
-            let text = format!("the quota holders are unchanged: {fail}; {hint}");
-            (text, json!({"error": fail.message}))
-        }
-    };
-    Ok(reply.line(&text).field("quota_holders", proposal))
+    json!({
+        "index": node.index, "node_id": hex::encode(&node.node_id), "connected": node.connected,
+        "drained": node.drained, "catching_up": !status.catching_up.is_empty(), "rtt_us": node.rtt_us,
+        "clock_offset_ms": node.clock_offset_ms, "clock": clock::object(status.clock.as_ref()),
+        "certificate_days": status.certificate_days,
+        "free_bytes": status.free_bytes, "policy_version": status.policy.as_ref().map(|policy| policy.version),
+        "frozen": status.freeze.as_ref().map(|freeze| freeze.frozen), "keys": keys, "warnings": warnings(node),
+    })
 }
 
 #[cfg(test)]

@@ -26,7 +26,10 @@ use crate::{
     output::Reply,
     verbs::{
         cluster::funding::check_funding,
-        request::{self, address, address_of, solana_address},
+        request::{
+            self,
+            prepare::{address, address_of, solana_address},
+        },
         transfer::active_policy_and_hash,
     },
 };
@@ -69,7 +72,7 @@ async fn wallet(context: &Context, id: &str) -> Result<Address, Fail> {
 async fn wallet_to_fund(context: &Context, id: &str) -> Result<Address, Fail> {
     let client = context.connect("client").await?;
     let (policy, hash) = active_policy_and_hash(&client).await?;
-    let wallet = policy.wallets().values().find(|it| it.id.as_str() == wallet_id(id));
+    let wallet = policy.wallets().values().find(|wallet| wallet.id.as_str() == wallet_id(id));
     let wallet = wallet
         .ok_or_else(|| Fail::invalid(format_args!("the active policy has no wallet {id}")))?;
     let funding = check_funding(context, &client, Some(hash)).await?;
@@ -149,7 +152,8 @@ async fn show(context: &Context, args: &NonceAccountShowArgs) -> Result<Reply, F
         );
     }
 
-    let (authority, value) = (nonce.authority, Address::from_bytes(nonce.value));
+    let authority = nonce.authority;
+    let value = Address::from_bytes(nonce.value);
     let is_ours = authority == wallet;
     human.push_str(&format!(
         "authority  {authority}{}\nnonce      {value}\n",

@@ -29,6 +29,7 @@ pub(super) async fn save_state(context: &Context, args: &SaveStateArgs) -> Resul
     // Only addresses depend on the reports, so signing must not fail for lack of them.
     state.fitness = client.fitness_evidence(&SAVED_STATE_CHALLENGE).await.ok();
     offline::write_state(&args.out, &state)?;
+
     let version = state.policy.map(|info| info.version);
     let human = format!(
         "wrote {}; it contains no secret\nsign with it offline by adding: --state {} --out FILE",
@@ -46,8 +47,9 @@ pub(super) async fn write_intent(
     out: &Path,
 ) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
-    let prepared = request::prepared(context, &client, args).await?;
+    let prepared = request::prepare::prepare(context, &client, args).await?;
     disk::write_new(out, prepared.as_bytes())?;
+
     let id = prepared.id().to_string();
     let human = format!(
         "wrote {}: request {id}, not submitted\nsubmit it with:\n  quorate request submit --intent {}",
@@ -64,7 +66,8 @@ pub(super) async fn send(
 ) -> Result<Reply, Fail> {
     let signed = people::read_statement(file)?;
     let mismatch = || {
-        let (file, kind) = (file.display(), signed.statement().kind().first_line());
+        let file = file.display();
+        let kind = signed.statement().kind().first_line();
         Fail::invalid(format_args!("{file} does not match this command; it begins with `{kind}`"))
             .hint("send it with the same subcommand and arguments that wrote it")
     };
@@ -72,31 +75,30 @@ pub(super) async fn send(
     let request_id = |named: &Option<String>, id: [u8; 32]| {
         let id = RequestId::from_bytes(id);
         let named = named.as_deref().map(request::parse_id).transpose()?;
-        named.is_none_or(|named| named == id).then_some(id).ok_or_else(mismatch)
+        if named.is_none_or(|named| named == id) { Ok(id) } else { Err(mismatch()) }
     };
     let fits =
         |named: &Option<String>, found: &str| named.as_ref().is_none_or(|named| named == found);
 
     match (expected, signed.statement()) {
         (Expected::Freeze, Statement::Freeze(_)) => freeze::send(context, &signed).await,
-        (Expected::Suspend { holder, credential }, Statement::Suspend(it))
-            if fits(holder, &it.holder) && fits(credential, &it.suspended) =>
+        (Expected::Suspend { holder, credential }, Statement::Suspend(suspension))
+            if fits(holder, &suspension.holder) && fits(credential, &suspension.suspended) =>
         {
-            suspend::send(context, &signed, (&it.holder, &it.suspended), None).await
+            suspend::send(context, &signed, (&suspension.holder, &suspension.suspended), None).await
         }
-        (Expected::Approve(id) | Expected::Reject(id), Statement::Approval(it))
-            if matches!(expected, Expected::Approve(_)) == (it.decision == Decision::Approve) =>
+        (Expected::Approve(id) | Expected::Reject(id), Statement::Approval(approval))
+            if matches!(expected, Expected::Approve(_))
+                == (approval.decision == Decision::Approve) =>
         {
-            let id = request_id(id, it.request)?;
-            decide::send(&context.connect("client").await?, id, &signed, it.decision).await
+            let id = request_id(id, approval.request)?;
+            decide::send(&context.connect("client").await?, id, &signed, approval.decision).await
         }
-        (Expected::Cancel(id), Statement::Cancel(it)) => {
-            let id = request_id(id, it.request)?;
+        (Expected::Cancel(id), Statement::Cancel(cancel)) => {
+            let id = request_id(id, cancel.request)?;
             let status = context.connect("client").await?.cancel(id, &signed).await?;
-            Ok(match status.state {
-                State::Cancelled => request::shown(&status).exit(Exit::Done),
-                _ => request::shown(&status),
-            })
+            let reply = request::report::unsigned(&status);
+            Ok(if status.state == State::Cancelled { reply.exit(Exit::Done) } else { reply })
         }
         _ => Err(mismatch()),
     }

@@ -4,7 +4,7 @@
 //! order that like any reshare. A node creates a new setup with a peer that failed a check only for
 //! such an order, and only if the order is newer than the failure.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use quorate_client::ceremony::{self, Change};
 use quorate_core::keys::PublicKeyPackage;
@@ -48,7 +48,7 @@ impl PairReport {
         matches!(self.state.state(), Some(PairSetupState::Active | PairSetupState::Prepared))
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         let Self { node, state } = self;
         let failures = match state.strikes {
             0 => String::new(),
@@ -77,39 +77,37 @@ impl PairReport {
 }
 
 /// Groups the reports of both sides by pair, with the lower index first.
-fn all(info: &ClusterInfo) -> Vec<((u32, u32), Vec<PairReport>)> {
-    let mut pairs: Vec<((u32, u32), Vec<PairReport>)> = Vec::new();
+fn reports_by_pair(info: &ClusterInfo) -> BTreeMap<[u32; 2], Vec<PairReport>> {
+    let mut pairs = BTreeMap::<_, Vec<_>>::new();
     for node in &info.nodes {
         for state in node.status.iter().flat_map(|status| &status.pairs) {
-            let place = (node.index.min(state.peer), node.index.max(state.peer));
-            let report = PairReport { node: node.index, state: state.clone() };
-            match pairs.iter_mut().find(|(known, _)| *known == place) {
-                Some((_, sides)) => sides.push(report),
-                None => pairs.push((place, vec![report])),
-            }
+            let pair = [node.index.min(state.peer), node.index.max(state.peer)];
+            pairs
+                .entry(pair)
+                .or_default()
+                .push(PairReport { node: node.index, state: state.clone() });
         }
     }
-    pairs.sort_by_key(|(place, _)| *place);
     pairs
 }
 
 async fn list(context: &Context) -> Result<Reply, Fail> {
     let info = context.connect("operator").await?.cluster_info().await?;
-    let pairs = all(&info);
+    let pairs = reports_by_pair(&info);
 
     let mut human = String::new();
-    for ((one, other), sides) in &pairs {
+    for ([one, other], sides) in &pairs {
         let word = if sides.iter().all(PairReport::works) { "works" } else { "STOPPED" };
         human.push_str(&format!("nodes {one} and {other}  {word}\n"));
         for report in sides {
-            human.push_str(&format!("  {}\n", report.words()));
+            human.push_str(&format!("  {}\n", report.describe()));
         }
     }
     if pairs.is_empty() {
         human.push_str("no pair setups: there is no ECDSA key yet");
     }
 
-    let object = |((one, other), sides): &((u32, u32), Vec<PairReport>)| {
+    let object = |(nodes, sides): (&[u32; 2], &Vec<PairReport>)| {
         let side = |report: &PairReport| {
             let state = &report.state;
             json!({
@@ -118,7 +116,7 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
             })
         };
         json!({
-            "nodes": [one, other], "works": sides.iter().all(PairReport::works),
+            "nodes": nodes, "works": sides.iter().all(PairReport::works),
             "sides": sides.iter().map(side).collect::<Vec<Value>>(),
         })
     };
@@ -128,17 +126,15 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
 
 /// Checks that the pair can be renewed, and returns both sides' reports.
 fn check_renewable(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<PairReport>, Fail> {
-    let place = (u32::from(one.min(other)), u32::from(one.max(other)));
-    let found = all(info).into_iter().find(|(known, _)| *known == place);
-    let Some((_, sides)) = found else {
+    let pair = [one.min(other), one.max(other)].map(u32::from);
+    let Some(sides) = reports_by_pair(info).remove(&pair) else {
         return Err(Fail::invalid(format_args!(
             "nodes {one} and {other} have no setup with each other"
         ))
         .hint("a setup is created with an ECDSA key, or when a node joins that key's committee"));
     };
 
-    if let Some(blamed) = info.convicted.iter().find(|node| **node == place.0 || **node == place.1)
-    {
+    if let Some(blamed) = info.convicted.iter().find(|node| pair.contains(node)) {
         return Err(Fail::new(
             Exit::Security,
             format_args!("there is evidence that node {blamed} violated the protocol"),
@@ -150,7 +146,7 @@ fn check_renewable(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<PairR
             .hint("`quorate key refresh KEY` renews working setups"));
     }
     if let Some(stopped) = sides.iter().find(|report| report.state.is(PairSetupState::Stopped)) {
-        return Err(Fail::invalid(stopped.words())
+        return Err(Fail::invalid(stopped.describe())
             .hint("free space on that node, then check its status again"));
     }
 
@@ -171,15 +167,15 @@ fn choose<'a>(
         if !needs_pairs || key.is(KeyStatus::Retired) {
             continue;
         }
-        let held: BTreeSet<u16> = committee(cluster, key)?;
-        if held.contains(&args.one) && held.contains(&args.other) {
+        let held = committee(cluster, key)?;
+        let is_selected = args.key.as_ref().is_none_or(|name| *name == key.name);
+        if is_selected && held.contains(&args.one) && held.contains(&args.other) {
             fitting.push((held.len(), key));
         }
     }
 
-    fitting.sort_by(|(fewer, a), (more, b)| (fewer, &a.name).cmp(&(more, &b.name)));
-    let named = |(_, key): &&(usize, &KeyInfo)| args.key.as_ref().is_none_or(|n| *n == key.name);
-    fitting.iter().find(named).map(|(_, key)| *key).ok_or_else(|| {
+    let smallest = fitting.into_iter().min_by_key(|(holders, key)| (*holders, &key.name));
+    smallest.map(|(_, key)| key).ok_or_else(|| {
         Fail::invalid(format_args!(
             "nodes {} and {} have no such ECDSA key in common",
             args.one, args.other
@@ -198,13 +194,15 @@ async fn renew(context: &Context, args: &PairRenewArgs) -> Result<Reply, Fail> {
     let cluster = ClusterFile::parse(&cluster).map_err(Fail::invalid)?;
     let keys = client.keys().await?;
     let key = choose(&cluster, &keys, args)?;
+
     for report in &sides {
-        context.output.must_see(&report.words());
+        context.output.must_see(&report.describe());
     }
     context.output.must_see(&format!(
         "A new setup discards what may have leaked but does not remove the cause: one of nodes {} and {} is malicious or faulty, and no third party can tell which.",
         args.one, args.other
     ));
+
     let change = Change { fresh_pairs: true, ..Change::default() };
     let plan = ceremony::draft(&cluster, std::slice::from_ref(key), &change)?;
     order::place(context, &client, &KeyOperation::Reshare(plan), &args.order).await
@@ -245,7 +243,7 @@ mod tests {
         let mut known =
             info(&[(1, 2, "poisoned"), (1, 3, "active"), (2, 1, "active"), (3, 1, "active")]);
         let sides = check_renewable(&known, 2, 1).map_err(|fail| fail.message);
-        let words: Vec<String> = sides.unwrap().iter().map(PairReport::words).collect();
+        let words: Vec<String> = sides.unwrap().iter().map(PairReport::describe).collect();
         assert_eq!(words.len(), 2);
         assert!(words[0].contains("refused to use it") && words[0].contains("one failure"));
         assert!(check_renewable(&known, 1, 3).is_err(), "they work together");

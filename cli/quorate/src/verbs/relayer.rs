@@ -27,7 +27,12 @@ const CHECK_HINT: &str = "`quorate relayer check --config FILE` checks the confi
 /// The period before a watcher's incident from which evidence is collected: a week.
 const EVIDENCE_MS: u64 = 7 * 86_400_000;
 
-type Key = Box<dyn InitiatorKey>;
+/// A configuration with its keys opened.
+struct LoadedService {
+    config: Config,
+    key: Box<dyn InitiatorKey>,
+    top_up_key: Option<Box<dyn InitiatorKey>>,
+}
 
 /// A service that reads a relayer's configuration.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,7 +73,7 @@ async fn check_any(context: &Context, path: &Path) -> Result<Reply, Fail> {
 }
 
 async fn serve(kind: Service, args: &RunArgs) -> Result<Reply, Fail> {
-    let (config, key, top_up_key) = load(&args.config)?;
+    let LoadedService { config, key, top_up_key } = load(&args.config)?;
     if config.watch.is_some() && kind != Service::Watcher {
         let fail = Fail::invalid("the configuration has a [watch] table, so it is a watcher's");
         return Err(fail.hint("run `quorate watcher run`, or remove the table"));
@@ -103,7 +108,7 @@ fn open_incident(dir: &Path, by: &str, reason: String) -> Result<(), String> {
     incident.write(dir).map_err(|error| error.message)
 }
 
-fn load(path: &Path) -> Result<(Config, Key, Option<Key>), Fail> {
+fn load(path: &Path) -> Result<LoadedService, Fail> {
     device_key::forbid_core_files()?;
     let config = ConfigFile::trusted(path).and_then(|file| file.strict(Config::examine_text));
     let config = config.map_err(|fail| Fail::from(fail).hint("correct the file"))?;
@@ -111,7 +116,7 @@ fn load(path: &Path) -> Result<(Config, Key, Option<Key>), Fail> {
     let key = device_key::initiator(&config.key)?;
     let top_up_key = config.top_up.as_ref().map(|(_, key)| device_key::initiator(key));
     let top_up_key = top_up_key.transpose()?;
-    Ok((config, key, top_up_key))
+    Ok(LoadedService { config, key, top_up_key })
 }
 
 /// The systemd unit restarts the service after every exit code except `usage` and `invalid`.
@@ -121,7 +126,7 @@ fn failure(error: &RunError) -> Fail {
 }
 
 async fn check(path: &Path) -> Result<Reply, Fail> {
-    let (config, key, top_up_key) = load(path)?;
+    let LoadedService { config, key, top_up_key } = load(path)?;
     revoker(&config)?;
     let top_up_key = top_up_key.map(|key| key.public_key());
     let checks = relayer::check(&config, key.public_key(), top_up_key).await;

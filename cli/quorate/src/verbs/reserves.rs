@@ -51,7 +51,8 @@ async fn prove(context: &Context, args: &ReservesProveArgs) -> Result<Reply, Fai
     }
 
     let (id, key) = open_initiator(context, &args.initiator)?;
-    let (initiator, client) = (Initiator { id, key }, context.connect("client").await?);
+    let initiator = Initiator { id, key };
+    let client = context.connect("client").await?;
     let funded = find_funded(context, &client, args).await?;
 
     let steps = u64::try_from(funded.count()).unwrap_or(u64::MAX).saturating_mul(2);
@@ -90,7 +91,8 @@ async fn find_funded(
     client: &Client,
     args: &ReservesProveArgs,
 ) -> Result<FundedAddresses, Fail> {
-    let (policy, mut wallets) = (active_policy(client).await?, Vec::new());
+    let policy = active_policy(client).await?;
+    let mut wallets = Vec::new();
     for id in &args.wallets {
         wallets.push(client.reported_wallet(id).await?);
     }
@@ -99,7 +101,8 @@ async fn find_funded(
     }
 
     let chains = wallets.iter().filter_map(|wallet| Chain::parse(&wallet.chain).ok());
-    let access = endpoints::open(&args.endpoints, &chains.filter(|it| is_provable(*it)).collect())?;
+    let access =
+        endpoints::open(&args.endpoints, &chains.filter(|chain| is_provable(*chain)).collect())?;
 
     let spinner = Progress::spinner(context.output, "deriving addresses");
     let on_chain = |chain, count| spinner.message(&format!("reading {count} addresses on {chain}"));
@@ -138,6 +141,7 @@ fn save(
         )
         .hint("check that the RPC endpoints are in sync, then try again"));
     }
+
     let mut bytes = serde_json::to_vec_pretty(proof).map_err(Fail::failed)?;
     bytes.push(b'\n');
     if !u64::try_from(bytes.len()).is_ok_and(|size| size <= PROOF_FILE) {
@@ -145,20 +149,23 @@ fn save(
             .hint("select fewer wallets with --wallet"));
     }
     disk::write_new(&args.out, &bytes)?;
+
     let file = args.out.display().to_string();
     let reply = summary(format!("wrote {file}"), proof, &report, policy).field("file", file.into());
     Ok(reply.field("complete", true.into()))
 }
 
 fn waiting(pending: &[PendingSignature], total: usize) -> Reply {
-    let lines: Vec<_> = pending.iter().map(|it| format!("{}  {}", it.request, it.wallet)).collect();
+    let lines: Vec<_> = pending
+        .iter()
+        .map(|signature| format!("{}  {}", signature.request, signature.wallet))
+        .collect();
     let human = format!(
         "{} of {total} messages are not signed yet:\n{}\nno file was written; once they are approved, run the same command again to continue",
         pending.len(),
         listed(&lines)
     );
-    let object =
-        |it: &PendingSignature| json!({"request_id": it.request.to_string(), "wallet": it.wallet});
+    let object = |signature: &PendingSignature| json!({"request_id": signature.request.to_string(), "wallet": signature.wallet});
     let pending: Value = pending.iter().map(object).collect();
     Reply::new(human, json!({"complete": false, "pending": pending})).exit(Exit::Waiting)
 }
@@ -166,9 +173,10 @@ fn waiting(pending: &[PendingSignature], total: usize) -> Reply {
 async fn verify(context: &Context, args: &ReservesVerifyArgs) -> Result<Reply, Fail> {
     let text = quorate_client::input::text(&bounded::read(&args.file, PROOF_FILE)?);
     let proof =
-        text.ok_or_else(|| "it is not text".to_owned()).and_then(|it| ReserveProof::parse(&it));
+        text.ok_or_else(|| "it is not text".to_owned()).and_then(|text| ReserveProof::parse(&text));
     let proof = proof.map_err(|cause| {
-        let (file, cause) = (args.file.display(), printable(&cause));
+        let file = args.file.display();
+        let cause = printable(&cause);
         Fail::invalid(format_args!("{file} is not a proof of reserves: {cause}"))
             .hint("pass the file that `quorate audit reserves prove` wrote")
     })?;
@@ -250,7 +258,8 @@ fn summary(
 
 /// Describes the addresses and the block of a chain's totals.
 fn position(reserves: &ChainReserves) -> String {
-    let (count, block) = (reserves.addresses(), reserves.block());
+    let count = reserves.addresses();
+    let block = reserves.block();
     let addresses = if count == 1 { "1 address".to_owned() } else { format!("{count} addresses") };
     match (reserves.block_hash(), reserves.newest_block) {
         (Some(hash), Some(newest)) => {
@@ -266,7 +275,7 @@ fn position(reserves: &ChainReserves) -> String {
 
 fn listed(items: &[String]) -> String {
     let mut lines: Vec<String> =
-        items.iter().take(MAX_LISTED).map(|it| format!("  {it}")).collect();
+        items.iter().take(MAX_LISTED).map(|item| format!("  {item}")).collect();
     if let Some(more @ 1..) = items.len().checked_sub(MAX_LISTED) {
         lines.push(format!("  and {more} more; --json lists all"));
     }

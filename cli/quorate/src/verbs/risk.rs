@@ -61,12 +61,14 @@ async fn serve(context: &Context, args: RiskServeArgs) -> Result<(), Fail> {
     let public = hex::encode(key.verifying_key());
     let settings =
         RiskGateSettings { listen: args.listen, key, rules, history_ms: args.rules.history_ms };
+
     let client = context.connect("client").await?;
     service::start_logging(if context.common.quiet { "warn" } else { "info" })?;
     let spinner = Progress::spinner(context.output, LOADING);
     let progress = |count| spinner.message(&format!("{LOADING}: {count} requests"));
     let gate = RiskGate::bind(client, settings, &progress).await.map_err(failure)?;
     drop(spinner);
+
     if !gate.is_in_policy() {
         context.output.must_see(&format!(
             "the active policy does not name this gate; set key = \"{public}\" in its [gate] table"
@@ -96,7 +98,7 @@ async fn replay(context: &Context, args: RiskReplayArgs) -> Result<Reply, Fail> 
     let replay = RiskReplay::run(&client, &rules, &query, &progress).await?;
     drop(spinner);
 
-    let counts = AnomalyRule::ALL.map(|it| (it.as_str().to_owned(), json!(replay.count(it))));
+    let counts = AnomalyRule::ALL.map(|rule| (rule.as_str().to_owned(), json!(replay.count(rule))));
     let json = json!({
         "since_ms": since_ms,
         "payments": replay.payments,
@@ -123,20 +125,25 @@ fn flagged_json(request: &FlaggedRequest) -> Value {
 }
 
 fn report(replay: &RiskReplay, since_ms: u64) -> String {
-    let (mut lines, flagged) = (Vec::new(), replay.flagged.len());
+    let mut lines = Vec::new();
+    let flagged = replay.flagged.len();
     for request in replay.flagged.iter().skip(flagged.saturating_sub(MAX_LISTED)) {
         let FlaggedRequest { id, wallet, created_ms, amounts, reasons, .. } = request;
         let state = request.transfer_state.map_or(request.state.as_str(), TransferState::as_str);
-        let (time, amounts) = (format_utc(*created_ms), amounts.join(", "));
+        let time = format_utc(*created_ms);
+        let amounts = amounts.join(", ");
         lines.push(format!("{time}  {wallet}  {amounts}  {state}  {id}"));
         lines.extend(reasons.iter().map(|(rule, text)| format!("  {}: {text}", rule.as_str())));
     }
     if flagged > MAX_LISTED {
         lines.push(format!("These are the newest {MAX_LISTED}; --json lists all."));
     }
+
     let since = format_utc(since_ms);
     lines.push(format!("{flagged} of {} payments since {since} are flagged", replay.payments));
-    lines.extend(AnomalyRule::ALL.map(|it| format!("  {:<16}{}", it.as_str(), replay.count(it))));
+    lines.extend(
+        AnomalyRule::ALL.map(|rule| format!("  {:<16}{}", rule.as_str(), replay.count(rule))),
+    );
     if replay.skipped > 0 {
         lines.push(format!("Skipped, as the active policy cannot decode them: {}", replay.skipped));
     }

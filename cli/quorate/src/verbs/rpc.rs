@@ -37,7 +37,8 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
     let token = read_or_create_token(&args.token_file)?;
     let client = context.connect("client").await?;
     let lifetime = Lifetime::new(&client, args.valid_for).await?;
-    let lifetimes = args.wallets.iter().map(|it| lifetime.of(DEFAULT_LIFETIME, it, &initiator));
+    let lifetimes =
+        args.wallets.iter().map(|wallet| lifetime.of(DEFAULT_LIFETIME, wallet, &initiator));
     let longest = lifetimes.max().unwrap_or(DEFAULT_LIFETIME);
 
     let settings = RpcServerSettings {
@@ -59,7 +60,8 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
         context.output.note(&format!("account {address} is wallet {wallet}"));
         context.output.note(&format!("its journal is {}", journal.display()));
     }
-    let (address, file) = (server.address(), args.token_file.display());
+    let address = server.address();
+    let file = args.token_file.display();
     context.output.note(&format!("listening on http://{address}/TOKEN; the token is in {file}"));
 
     tokio::select! {

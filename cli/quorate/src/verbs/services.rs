@@ -59,17 +59,17 @@ fn is_permanent(error: &RunError) -> bool {
 /// `quorate coordinator copy`: writes a consistent snapshot of the store, or no file at all.
 fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     // Only the store's path is needed, and the user may have no access to the keys.
-    let config =
-        ConfigFile::trusted(&args.config).and_then(|file| file.lenient(Config::examine_text));
-    let config = config?;
+    let config = ConfigFile::trusted(&args.config)?.lenient(Config::examine_text)?;
     if !config.postgres.is_empty() {
         return Err(Fail::invalid("this coordinator uses a PostgreSQL database")
             .hint("copy it with pg_dump"));
     }
+
     let unwritten = |error: io::Error| Fail::write(&args.out, &error);
     if args.out.exists() {
         return Err(unwritten(io::ErrorKind::AlreadyExists.into()));
     }
+
     let file = tempfile::Builder::new().suffix(".part").tempfile_in(folder_of(&args.out));
     let file = file.map_err(unwritten)?;
     Sqlite::copy(&config.store, file.path()).map_err(Fail::failed)?;
@@ -77,7 +77,9 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     let kept = file.persist_noclobber(&args.out);
     kept.map_err(|error| unwritten(error.error))?;
     sync_folder_of(&args.out).map_err(unwritten)?;
-    let (store, out) = (config.store.display(), args.out.display());
+
+    let store = config.store.display();
+    let out = args.out.display();
     Ok(Reply::new(
         format!("copied {store} to {out}, {bytes} bytes"),
         json!({"store": config.store, "file": args.out, "bytes": bytes}),

@@ -29,7 +29,8 @@ pub(super) fn run(command: &SinkCommand) -> Result<Reply, Fail> {
 fn keygen(out: &Path) -> Result<Reply, Fail> {
     let key = Key::from_seed(people::generate_key()?.as_bytes());
     people::write_secret(out, key.dangerous_to_text().as_bytes())?;
-    let (file, public) = (out.display(), key.public());
+    let file = out.display();
+    let public = key.public();
     Ok(Reply::new(
         format!(
             "wrote {file}; it is secret; set the sink's `key` to it\nthe receiver verifies with {public}\nfor the Standard Webhooks libraries, also set the sink's `endpoint_id` and give it to the receiver"
@@ -40,8 +41,8 @@ fn keygen(out: &Path) -> Result<Reply, Fail> {
 
 fn list(config: &Path) -> Result<Reply, Fail> {
     let service = ServiceFiles::read(config)?;
-    let (log, folder) =
-        (Reader::open(&service.log()).map_err(fail)?, position::folder(&service.store));
+    let log = Reader::open(&service.log()).map_err(fail)?;
+    let folder = position::folder(&service.store);
 
     let mut lines = vec![format!("{} has {} entries", log.origin(), log.size())];
     let mut sinks: Vec<Value> = Vec::new();
@@ -69,7 +70,8 @@ fn list(config: &Path) -> Result<Reply, Fail> {
 }
 
 fn resume(args: &ResumeArgs) -> Result<Reply, Fail> {
-    let (service, name) = (ServiceFiles::read(&args.config)?, &args.name);
+    let service = ServiceFiles::read(&args.config)?;
+    let name = &args.name;
     if !service.audit.sinks.names().any(|known| known == name) {
         let config = args.config.display();
         return Err(Fail::invalid(format_args!("{config} has no table [sink.{name}]"))
@@ -77,7 +79,7 @@ fn resume(args: &ResumeArgs) -> Result<Reply, Fail> {
     }
 
     let Range { start: first, end: size } = Reader::open(&service.log()).map_err(fail)?.range();
-    let from = args.from.or_else(|| args.from_end.then_some(size));
+    let from = if args.from_end { args.from.or(Some(size)) } else { args.from };
     if from.is_some_and(|from| from > size) {
         return Err(Fail::invalid(format_args!("the log has {size} entries"))
             .hint("--from-end skips all of them"));

@@ -83,7 +83,8 @@ impl Waiting {
             list.changes.truncate(MAX_CHANGES);
             return Ok(Self { list, is_derived: false });
         }
-        let (info, mut list) = (client.cluster_info().await?, WaitingList::default());
+        let info = client.cluster_info().await?;
+        let mut list = WaitingList::default();
         let version = info.policy.unwrap_or_default().pending_version;
         if version > 0 {
             let pending = client.policy(version).await?;
@@ -98,7 +99,8 @@ impl Waiting {
         }
         let effective_ms = info.freeze.unwrap_or_default().lifts_ms;
         if effective_ms > 0 {
-            let (kind, summary) = ("unfreeze".to_owned(), "the unfreeze".to_owned());
+            let kind = "unfreeze".to_owned();
+            let summary = "the unfreeze".to_owned();
             list.changes.push(WaitingItem { kind, summary, effective_ms, ..Default::default() });
         }
         Ok(Self { list, is_derived: true })
@@ -107,7 +109,8 @@ impl Waiting {
     /// Returns the policy version that has its quorum and waits for its delay.
     pub(super) fn pending_version(&self) -> Option<&WaitingItem> {
         let mut changes = self.list.changes.iter();
-        changes.find(|it| it.kind == "policy" && it.version > 1 && !is_collecting(it))
+        changes
+            .find(|change| change.kind == "policy" && change.version > 1 && !is_collecting(change))
     }
 
     /// Returns the number of waiting changes, including those that the list omits.
@@ -120,19 +123,20 @@ impl Waiting {
     pub(super) fn gaps(&self, most: usize) -> Vec<String> {
         let shown = u64::try_from(self.list.changes.len().min(most)).unwrap_or(u64::MAX);
         let more = self.count().saturating_sub(shown);
-        let gaps = [
-            (more > 0, format!("and {more} more")),
-            (
-                self.list.store_unavailable,
-                "proposals are not shown: the coordinator's store is unavailable".to_owned(),
-            ),
-            (
-                self.is_derived,
-                "proposals and key operations are not shown: the saved state does not have them"
-                    .to_owned(),
-            ),
-        ];
-        gaps.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+
+        let mut gaps = Vec::new();
+        if more > 0 {
+            gaps.push(format!("and {more} more"));
+        }
+        if self.list.store_unavailable {
+            gaps.push("proposals are not shown: the coordinator's store is unavailable".to_owned());
+        }
+        if self.is_derived {
+            let gap =
+                "proposals and key operations are not shown: the saved state does not have them";
+            gaps.push(gap.to_owned());
+        }
+        gaps
     }
 
     /// Formats at most `most` changes, each with the command that signs it. Empty if nothing waits.

@@ -84,7 +84,8 @@ pub(super) async fn one(context: &Context, args: &AddArgs) -> Result<Reply, Fail
 pub(super) async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     let bytes = bounded::read_or_stdin(&args.file, bounded::LIST_FILE)?;
     let session = open(context, &args.addition).await?;
-    let (list, file) = (list_of(&session, &args.addition)?, args.file.display());
+    let list = list_of(&session, &args.addition)?;
+    let file = args.file.display();
     let defaults = EntryFields {
         chain: args.addition.chain.as_deref().unwrap_or_default(),
         assets: &args.addition.asset.join(","),
@@ -92,13 +93,14 @@ pub(super) async fn import(context: &Context, args: &ImportArgs) -> Result<Reply
     };
     let import = read_entries(&bytes, &session.policy, list, defaults)
         .map_err(|error| Fail::invalid(format_args!("{file}: {error}")))?;
+
     for note in import.notes.iter().take(MAX_PRINTED) {
         context.output.must_see(&format!("{file}: {note}"));
     }
     if let Some(more @ 1..) = import.notes.len().checked_sub(MAX_PRINTED) {
         context.output.must_see(&format!("{file}: {more} more notes; --json lists them all"));
     }
-    let note = |it: &LineNote| json!({"line": it.line, "message": it.message});
+    let note = |note: &LineNote| json!({"line": note.line, "message": note.message});
     let notes = import.notes.iter().map(note).collect();
     Ok(add(context, &session, &args.addition, list, import.entries).await?.field("notes", notes))
 }
@@ -117,7 +119,9 @@ async fn draft(
     if session.is_offline {
         return Ok((whole.split(), Vec::new()));
     }
-    let (mut additions, mut listed) = (Vec::new(), Vec::new());
+
+    let mut additions = Vec::new();
+    let mut listed = Vec::new();
     for mut part in whole.split() {
         let review = session.client.review_addition(&part.render()).await?;
         let known: BTreeSet<u32> = review.listed.into_iter().collect();
@@ -146,6 +150,7 @@ async fn add(
         let count = listed.len();
         context.output.must_see(&format!("already in list {}, and left out: {count}", list.id));
     }
+
     let reply = if args.dry_run {
         preview(&additions)
     } else if additions.is_empty() {
@@ -171,7 +176,8 @@ fn preview(additions: &[Addition]) -> Reply {
     let mut human: String = entries.clone().map(|entry| format!("{entry}\n")).collect();
     for (number, addition) in (1_usize..).zip(additions) {
         human.extend(addition_summary::of(addition).map(|summary| {
-            let (count, summary) = (addition.entries.len(), summary.join("\n  "));
+            let count = addition.entries.len();
+            let summary = summary.join("\n  ");
             format!("addition {number} has {count} entries:\n  {summary}\n")
         }));
     }
@@ -182,7 +188,8 @@ fn preview(additions: &[Addition]) -> Reply {
 /// Writes the first addition to `out`, the second to `out` with `-2` after its stem, and so on.
 fn write_files(session: &Session, out: &Path, additions: Vec<Addition>) -> Result<Reply, Fail> {
     let _whole = interrupt::defer()?;
-    let (mut lines, mut objects) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut objects = Vec::new();
     for (number, addition) in (1_usize..).zip(additions) {
         let mut path = out.to_owned();
         if number > 1 {

@@ -66,22 +66,22 @@ pub(super) async fn run(context: &Context, args: &ListArgs) -> Result<Reply, Fai
 }
 
 /// Formats an entry. The label comes last, so that one written from right to left reorders nothing.
-pub(super) fn line(it: &v1::ListedAddress) -> String {
-    let state = match EntryState::parse(&it.state) {
-        Some(EntryState::Waiting) => format!("waiting until {}", format_utc(it.effective_ms)),
-        _ => it.state.clone(),
+pub(super) fn line(entry: &v1::ListedAddress) -> String {
+    let state = match EntryState::parse(&entry.state) {
+        Some(EntryState::Waiting) => format!("waiting until {}", format_utc(entry.effective_ms)),
+        _ => entry.state.clone(),
     };
-    let facts = printable(&format!("{}  {}  {}  {state}", it.list, it.chain, it.address));
-    let assets = Vec::from_iter(it.assets.iter().map(|asset| printable(asset))).join(",");
-    let tag = if it.tag.is_empty() { String::new() } else { format!("  memo {:?}", it.tag) };
-    format!("{facts}  {assets}{tag}  \"{}\"\n", printable(&it.label))
+    let facts = printable(&format!("{}  {}  {}  {state}", entry.list, entry.chain, entry.address));
+    let assets = Vec::from_iter(entry.assets.iter().map(|asset| printable(asset))).join(",");
+    let tag = if entry.tag.is_empty() { String::new() } else { format!("  memo {:?}", entry.tag) };
+    format!("{facts}  {assets}{tag}  \"{}\"\n", printable(&entry.label))
 }
 
-fn object(it: &v1::ListedAddress) -> Value {
+fn object(entry: &v1::ListedAddress) -> Value {
     json!({
-        "list": it.list, "chain": it.chain, "address": it.address, "tag": (!it.tag.is_empty()).then_some(&it.tag),
-        "assets": it.assets, "label": it.label, "state": it.state, "effective_ms": it.effective_ms,
-        "addition": hex::encode(&it.addition), "signers": it.signers,
-        "removal": (!it.removal.is_empty()).then(|| hex::encode(&it.removal)),
+        "list": entry.list, "chain": entry.chain, "address": entry.address, "tag": (!entry.tag.is_empty()).then_some(&entry.tag),
+        "assets": entry.assets, "label": entry.label, "state": entry.state, "effective_ms": entry.effective_ms,
+        "addition": hex::encode(&entry.addition), "signers": entry.signers,
+        "removal": (!entry.removal.is_empty()).then(|| hex::encode(&entry.removal)),
     })
 }

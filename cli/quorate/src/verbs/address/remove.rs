@@ -46,11 +46,13 @@ async fn find(
     let query = |search: &str| v1::AddressQuery { search: search.to_owned(), ..Default::default() };
     for text in addresses.iter().map(Address::to_string) {
         let (entries, _) = list::fetch(&session.client, query(&text), None).await?;
-        found.extend(entries.into_iter().filter(|it| it.address == text));
+        found.extend(entries.into_iter().filter(|entry| entry.address == text));
     }
     for record in &args.addition {
         let (entries, _) = list::fetch(&session.client, query(&record.to_string()), None).await?;
-        found.extend(entries.into_iter().filter(|it| it.addition.as_ref() == record.as_bytes()));
+        found.extend(
+            entries.into_iter().filter(|entry| entry.addition.as_ref() == record.as_bytes()),
+        );
     }
     Ok(found)
 }
@@ -67,9 +69,9 @@ fn list_of<'s>(
 ) -> Result<&'s AddressList, Fail> {
     // Entries that are gone count only when a removal is repeated.
     let is_repeated = found.iter().all(is_gone);
-    let entries = found.iter().filter(|it| is_repeated || !is_gone(it));
-    let lists: BTreeSet<&str> = entries.map(|it| it.list.as_str()).collect();
-    let only = lists.first().copied().filter(|_| lists.len() == 1);
+    let entries = found.iter().filter(|entry| is_repeated || !is_gone(entry));
+    let lists: BTreeSet<&str> = entries.map(|entry| entry.list.as_str()).collect();
+    let only = if lists.len() == 1 { lists.first().copied() } else { None };
     let id = args.list.as_deref().or(only).unwrap_or_default();
     list_named(&session.policy, id)
 }
@@ -84,32 +86,38 @@ fn recipients(
 ) -> Result<BTreeSet<Recipient>, Fail> {
     let address = read_address(pasted).map_err(invalid_field)?;
     let text = address.to_string();
-    let listed = found.iter().filter(|it| it.address == text).filter_map(|it| {
-        let tag = Some(it.tag.as_str()).filter(|tag| !tag.is_empty());
-        Recipient::new(Chain::parse(&it.chain).ok()?, address, tag).ok()
+    let listed = found.iter().filter(|entry| entry.address == text).filter_map(|entry| {
+        let tag = Some(entry.tag.as_str()).filter(|tag| !tag.is_empty());
+        Recipient::new(Chain::parse(&entry.chain).ok()?, address, tag).ok()
     });
-    let (chain, tag) = (args.chain.as_deref(), args.tag.as_deref());
-    let listed: BTreeSet<Recipient> =
-        listed.filter(|it| tag.is_none_or(|tag| it.tag.as_deref() == Some(tag))).collect();
+    let chain = args.chain.as_deref();
+    let tag = args.tag.as_deref();
+    let listed: BTreeSet<Recipient> = listed
+        .filter(|recipient| tag.is_none_or(|tag| recipient.tag.as_deref() == Some(tag)))
+        .collect();
+
     let named = read_recipients(list, pasted, chain.unwrap_or_default(), tag.unwrap_or_default());
-    let has_chain =
-        chain.is_some() || PastedAddress::parse(pasted).is_ok_and(|it| it.chain().is_some());
+    let has_chain = chain.is_some()
+        || PastedAddress::parse(pasted).is_ok_and(|pasted| pasted.chain().is_some());
     let mut all: BTreeSet<Recipient> = match named {
         Ok(named) => named.into_iter().collect(),
         // An inactive entry is on a chain that the list no longer names.
         Err(_) if !has_chain && !listed.is_empty() => BTreeSet::new(),
         Err(error) => return Err(invalid_field(error)),
     };
-    let chains: BTreeSet<Chain> = all.iter().map(|it| it.chain).collect();
-    all.extend(listed.into_iter().filter(|it| !has_chain || chains.contains(&it.chain)));
+
+    let chains: BTreeSet<Chain> = all.iter().map(|recipient| recipient.chain).collect();
+    all.extend(
+        listed.into_iter().filter(|recipient| !has_chain || chains.contains(&recipient.chain)),
+    );
     Ok(all)
 }
 
 fn covers(removal: &Removal, entry: &v1::ListedAddress) -> bool {
-    let names = |it: &Recipient| {
-        it.tag.as_deref().unwrap_or_default() == entry.tag
-            && it.chain.to_string() == entry.chain
-            && it.address.to_string() == entry.address
+    let names = |recipient: &Recipient| {
+        recipient.tag.as_deref().unwrap_or_default() == entry.tag
+            && recipient.chain.to_string() == entry.chain
+            && recipient.address.to_string() == entry.address
     };
     entry.list == removal.header.list.as_str()
         && (removal.additions.iter().any(|id| entry.addition.as_ref() == id.as_bytes())
@@ -123,7 +131,8 @@ fn check_listed(
     addresses: &[Address],
     covered: &[&v1::ListedAddress],
 ) -> Result<(), Fail> {
-    let known = covered.iter().flat_map(|it| [it.address.clone(), hex::encode(&it.addition)]);
+    let known =
+        covered.iter().flat_map(|entry| [entry.address.clone(), hex::encode(&entry.addition)]);
     let known: BTreeSet<String> = known.collect();
     let targets = addresses.iter().map(ToString::to_string);
     let mut targets = targets.chain(args.addition.iter().map(ToString::to_string));
@@ -143,15 +152,15 @@ fn remaining(
     addresses: &[Address],
     others: &[&v1::ListedAddress],
 ) -> Vec<String> {
-    let in_book = others
-        .iter()
-        .filter(|it| !is_gone(it))
-        .map(|it| printable(&format!("{} stays in list {} on {}", it.address, it.list, it.chain)));
-    let in_policy = session.policy.addresses().iter().filter(|it| addresses.contains(&it.to));
-    let in_policy = in_policy.map(|it| {
+    let in_book = others.iter().filter(|entry| !is_gone(entry)).map(|entry| {
+        printable(&format!("{} stays in list {} on {}", entry.address, entry.list, entry.chain))
+    });
+    let in_policy =
+        session.policy.addresses().iter().filter(|listed| addresses.contains(&listed.to));
+    let in_policy = in_policy.map(|listed| {
         format!(
             "{} stays an [[address]] of the policy; `quorate tighten deny --to` blocks it",
-            it.to
+            listed.to
         )
     });
     in_book.chain(in_policy).collect()
@@ -164,7 +173,8 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
     let session = Session::open(context).await?;
     let found = find(&session, args, &addresses).await?;
     let list = list_of(&session, args, &found)?;
-    let in_list: Vec<_> = found.iter().filter(|it| it.list == list.id.as_str()).collect();
+    let in_list: Vec<_> = found.iter().filter(|entry| entry.list == list.id.as_str()).collect();
+
     let mut removal = Removal {
         header: Header::new(&session.policy, list.id.clone(), 0),
         additions: args.addition.iter().copied().collect(),
@@ -173,7 +183,9 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
     for pasted in &args.addresses {
         removal.recipients.extend(recipients(args, list, pasted, &in_list)?);
     }
-    let (covered, others): (Vec<_>, Vec<_>) = found.iter().partition(|it| covers(&removal, it));
+
+    let (covered, others): (Vec<_>, Vec<_>) =
+        found.iter().partition(|entry| covers(&removal, entry));
     let mut warnings = remaining(&session, &addresses, &others);
     if !session.is_offline {
         check_listed(args, &removal, &addresses, &covered)?;
@@ -186,6 +198,7 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
         let header = Header::new(&session.policy, list.id.clone(), common.issued_ms);
         AddressRecord::Removal(Removal { header, ..removal.clone() }.with_nonce(common.nonce))
     };
+
     let output = context.output;
     output.must_see("You are about to sign a removal. It takes effect immediately:");
     output.must_read(&AddressRecord::Removal(removal.clone()).describe());
@@ -195,16 +208,20 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
     for warning in &warnings {
         output.must_see(&format!("warning    {warning}"));
     }
+
     let consent = |common: StatementHeader| Statement::Policy(draft(&common).consent(common));
-    let check = |statement: &Statement| match *statement == consent(statement.common().clone()) {
-        true => Ok(()),
-        false => Err(Fail::invalid("the signed body is not for this removal")),
+    let check = |statement: &Statement| {
+        if *statement != consent(statement.common().clone()) {
+            return Err(Fail::invalid("the signed body is not for this removal"));
+        }
+        Ok(())
     };
     let signing =
-        args.signer.sign(context, session.client.cluster_id(), |it| Ok(consent(it)), check);
+        args.signer.sign(context, session.client.cluster_id(), |header| Ok(consent(header)), check);
     let Signing::Done(signed) = signing.await? else {
         return Ok(args.signer.written());
     };
+
     let record = draft(signed.statement().common());
     let reply = match &args.out {
         Some(out) => write_files(out, &record, &signed)?,

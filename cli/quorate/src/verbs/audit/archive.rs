@@ -54,11 +54,13 @@ pub(super) fn run(context: &Context, args: &AuditArchiveArgs) -> Result<Reply, F
         let from = cosigners.iter().map(|cosigner| cosigner.size).max().unwrap_or(0);
         holds.push(Hold { from, reason: "no node has cosigned them".to_owned() });
     }
+
     let wanted = wanted_end(args, &log)?;
     holds.retain(|hold| hold.from < wanted);
     let end = holds.iter().map(|hold| hold.from).min().unwrap_or(wanted);
 
-    let (progress, mut files) = (Progress::spinner(context.output, "archiving"), 0_u64);
+    let progress = Progress::spinner(context.output, "archiving");
+    let mut files = 0_u64;
     let moved = archive(&source.dir, &args.to, end, &mut || {
         files = files.saturating_add(1);
         progress.message(&format!("archiving: {files} files written or removed"));
@@ -76,11 +78,13 @@ pub(super) fn run(context: &Context, args: &AuditArchiveArgs) -> Result<Reply, F
         holds.iter().map(|hold| format!("kept the entries from {}: {}", hold.from, hold.reason)),
     );
     if !moved.is_empty() {
-        let (config, to) = (shell_word(&args.config), shell_word(&args.to));
+        let config = shell_word(&args.config);
+        let to = shell_word(&args.to);
         lines.push(format!(
             "back up the archive, which has the only copy; to verify the whole log, pass each of its archives:\n  quorate audit verify --config {config} --archive {to}"
         ));
     }
+
     let holds = holds.iter().map(|hold| json!({"from": hold.from, "reason": hold.reason}));
     let json = json!({
         "log": log.origin().to_string(), "archive": args.to.display().to_string(),

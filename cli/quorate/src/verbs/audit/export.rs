@@ -13,7 +13,7 @@ use quorate_node_cli::interrupt::{self, Unfinished};
 use serde_json::{Value, json};
 
 use super::{
-    found, query, shown_path,
+    lossy_path, matching_entries, query,
     source::{Source, fail, read_saved, warn_if_partial},
     wait_for_more,
 };
@@ -36,7 +36,8 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
             .hint("add --out FILE, or omit --json; --format selects the format of the entries"));
     }
 
-    let (mut query, reader) = (query(&args.filter, output)?, Source::find(&args.log)?.open()?);
+    let mut query = query(&args.filter, output)?;
+    let reader = Source::find(&args.log)?.open()?;
     let after = match &args.cursor_file {
         Some(path) => read_cursor(path)?,
         None => args.after.clone(),
@@ -65,12 +66,14 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
 
     // Keep a partial file if a cursor file refers to it, or with --follow, which only a signal
     // ends.
-    let partial = args.out.as_deref().filter(|_| args.cursor_file.is_none() && !args.follow);
-    let _unfinished = partial.map(Unfinished::new);
+    let _unfinished = match &args.out {
+        Some(path) if args.cursor_file.is_none() && !args.follow => Some(Unfinished::new(path)),
+        _ => None,
+    };
 
     // A resumed export on standard output is appended to one that already has a header.
-    let header = args.out.is_some() || after.is_none();
-    let cursor = match export.all(header) {
+    let needs_header = args.out.is_some() || after.is_none();
+    let cursor = match export.write_all(needs_header) {
         Ok(cursor) => cursor.map(|cursor| cursor.to_string()),
         Err(ExportError::Write(e))
             if e.kind() == ErrorKind::BrokenPipe && args.cursor_file.is_none() =>
@@ -84,11 +87,12 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
     if args.out.is_none() {
         return Ok(Reply::new("", Value::Null));
     }
-    let (log, count) = (export.reader.origin().to_string(), export.count);
+    let log = export.reader.origin().to_string();
+    let count = export.count;
     let held = export.reader.range();
     let mut reply = Reply::new(
         format!("{} contains {count} entries of {log}", name.display()),
-        json!({"log": log, "file": shown_path(args.out.as_deref()), "entries": count, "cursor": cursor, "first": held.start, "end": held.end}),
+        json!({"log": log, "file": lossy_path(args.out.as_deref()), "entries": count, "cursor": cursor, "first": held.start, "end": held.end}),
     );
     if let (Some(cursor), None) = (&cursor, &args.cursor_file) {
         reply = reply.line(&format!("continue the next export with --after {cursor}"));
@@ -117,14 +121,14 @@ struct Export<'a> {
 }
 
 impl Export<'_> {
-    fn all(&mut self, header: bool) -> Result<Option<Cursor>, ExportError> {
+    fn write_all(&mut self, needs_header: bool) -> Result<Option<Cursor>, ExportError> {
         let format = self.args.format;
         let end = if format == Format::Csv { "\r\n" } else { "\n" };
-        if let Some(header) = format.header().filter(|_| header) {
+        if needs_header && let Some(header) = format.header() {
             write!(self.to, "{header}{end}").map_err(ExportError::Write)?;
         }
         loop {
-            for record in found(&self.reader, &self.query) {
+            for record in matching_entries(&self.reader, &self.query) {
                 let line = format.line(self.reader.origin(), &record.map_err(ExportError::Other)?);
                 self.to.write_all((line + end).as_bytes()).map_err(ExportError::Write)?;
                 self.count = self.count.saturating_add(1);

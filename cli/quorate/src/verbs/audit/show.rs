@@ -6,7 +6,7 @@ use quorate_audit::{Cursor, IndexedEntry, Reader, export};
 use serde_json::{Value, json};
 
 use super::{
-    found, query,
+    matching_entries, query,
     source::{Source, fail, warn_if_partial},
     wait_for_more,
 };
@@ -21,15 +21,16 @@ pub(super) fn tail(args: &AuditTailArgs, output: Output) -> Result<Reply, Fail> 
         return Err(Fail::new(Exit::Usage, "--json prints one object, and --follow never ends")
             .hint("`quorate audit export --follow` prints one line of JSON per entry"));
     }
-    let (mut query, mut reader) = (query(&args.filter, output)?, Source::find(&args.log)?.open()?);
+    let mut query = query(&args.filter, output)?;
+    let mut reader = Source::find(&args.log)?.open()?;
     warn_if_partial(&reader, output);
     query.from = reader.start_of_last(&query, args.lines.into()).map_err(fail)?;
     if !args.follow {
-        let records: Vec<_> = found(&reader, &query).collect::<Result<_, _>>()?;
+        let records: Vec<_> = matching_entries(&reader, &query).collect::<Result<_, _>>()?;
         return Ok(listed(&reader, &records, output));
     }
     loop {
-        for record in found(&reader, &query) {
+        for record in matching_entries(&reader, &query) {
             if writeln!(io::stdout(), "{}", line(&record?)).is_err() {
                 return Ok(Reply::new("", Value::Null));
             }
@@ -39,15 +40,21 @@ pub(super) fn tail(args: &AuditTailArgs, output: Output) -> Result<Reply, Fail> 
 }
 
 pub(super) fn search(args: &AuditSearchArgs, output: Output) -> Result<Reply, Fail> {
-    let (mut query, reader) = (query(&args.filter, output)?, Source::find(&args.log)?.open()?);
+    let mut query = query(&args.filter, output)?;
+    let reader = Source::find(&args.log)?.open()?;
     warn_if_partial(&reader, output);
     if let Some(cursor) = &args.after {
         query.from = reader.resume(cursor).map_err(fail)?;
     }
-    let mut all = found(&reader, &query);
+    let mut all = matching_entries(&reader, &query);
     let records: Vec<_> = all.by_ref().take(args.limit.into()).collect::<Result<_, _>>()?;
-    let last = records.last().filter(|_| all.next().is_some());
-    let next = last.map(|last| Cursor::after(reader.origin(), last).to_string());
+
+    let next = match records.last() {
+        Some(last) if all.next().is_some() => {
+            Some(Cursor::after(reader.origin(), last).to_string())
+        }
+        _ => None,
+    };
     if let Some(next) = &next {
         output.note(&format!("more entries match: continue with --after {next}"));
     }
@@ -73,7 +80,9 @@ fn listed(reader: &Reader, records: &[IndexedEntry], output: Output) -> Reply {
 /// entry.
 pub(super) fn line(record: &IndexedEntry) -> String {
     let entry = &record.entry;
-    let (index, time, kind) = (record.index, export::time(entry), word(entry.kind.as_str()));
+    let index = record.index;
+    let time = export::time(entry);
+    let kind = word(entry.kind.as_str());
     let mut words = vec![format!("{index:>6}  {time}  {kind}")];
     words.extend(entry.text("event").map(word));
     words.extend(entry.actor.as_deref().map(|actor| format!("actor={}", word(actor))));

@@ -50,7 +50,8 @@ pub(super) fn span(range: &Range<u64>) -> String {
 /// Tells the user if a folder holds only a part of its log, even with `--quiet`, so that no result
 /// passes for complete.
 pub(crate) fn warn_if_partial(log: &Reader, output: Output) {
-    let (range, origin) = (log.range(), log.origin());
+    let range = log.range();
+    let origin = log.origin();
     if range.start > 0 {
         output.must_see(&format!(
             "entries {} of {origin} are not in this directory; read them from their archive",

@@ -33,8 +33,8 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     let trust = trust_for(context, &source)?;
 
     // Read the references first: the log keeps growing, and must not end up older than they are.
-    let kept = args.against.iter().map(|path| Reference::read(path, &source.dir));
-    let kept: Vec<_> = kept.collect::<Result<_, _>>()?;
+    let references = args.against.iter().map(|path| Reference::read(path, &source.dir));
+    let references: Vec<_> = references.collect::<Result<_, _>>()?;
     let mut reader = source.open()?;
     let cosigned = reader.cosigned().map_err(fail)?;
     reader.refresh().map_err(fail)?;
@@ -47,16 +47,21 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
         archives.push(archive);
     }
     let cosigners = cosigners(&reader, &cosigned, &trust)?;
-    let (mut against, mut warnings) = (Vec::new(), Vec::new());
-    for kept in &kept {
-        against.push((&kept.path, kept.check(&reader, &mut warnings)?));
+
+    let mut against = Vec::new();
+    let mut warnings = Vec::new();
+    for reference in &references {
+        against.push((&reference.path, reference.check(&reader, &mut warnings)?));
     }
+
     let progress = Progress::spinner(context.output, "checking every entry");
     archives.iter().chain([&reader]).try_for_each(Reader::verify).map_err(unconfirmed)?;
     drop(progress);
+
     for held in WitnessedLog::read_all(&source.dir).map_err(fail)? {
         if held.forked {
-            let (log, dir) = (held.checkpoint.origin(), held.dir.display());
+            let log = held.checkpoint.origin();
+            let dir = held.dir.display();
             warnings.push(format!(
                 "{dir} contains evidence that the log {log} was truncated or rewritten"
             ));
@@ -78,9 +83,12 @@ impl Coverage {
     fn of(log: &Reader, archives: &[Reader], args: &AuditVerifyArgs) -> Self {
         let mut held = Vec::from_iter(archives.iter().chain([log]).map(Reader::range));
         held.sort_by_key(|range| range.start);
-        let (mut gaps, mut next) = (Vec::new(), 0);
+        let mut gaps = Vec::new();
+        let mut next = 0;
         for range in held.into_iter().chain(std::iter::once(log.size()..log.size())) {
-            gaps.extend((range.start > next).then_some(next..range.start));
+            if range.start > next {
+                gaps.push(next..range.start);
+            }
             next = next.max(range.end);
         }
         let end = args.last.map_or(u64::MAX, |last| last.saturating_add(1));
@@ -96,9 +104,12 @@ impl Coverage {
     }
 
     fn rows(&self) -> impl Iterator<Item = String> {
-        self.gaps.iter().map(|gap| match self.is_accepted(gap) {
-            true => format!("skipped   entries {}, as requested", span(gap)),
-            false => format!("MISSING   entries {}", span(gap)),
+        self.gaps.iter().map(|gap| {
+            if self.is_accepted(gap) {
+                format!("skipped   entries {}, as requested", span(gap))
+            } else {
+                format!("MISSING   entries {}", span(gap))
+            }
         })
     }
 }
@@ -116,7 +127,10 @@ fn unconfirmed(error: Error) -> Fail {
 pub(super) fn trust_for(context: &Context, source: &Source) -> Result<Trust, Fail> {
     let named = context.common.cluster.as_path();
     let is_unnamed = named == Path::new("cluster.toml") && !named.exists();
-    trust(source.cluster.as_deref().filter(|_| is_unnamed).unwrap_or(named))
+    match &source.cluster {
+        Some(configured) if is_unnamed => trust(configured),
+        _ => trust(named),
+    }
 }
 
 fn trust(path: &Path) -> Result<Trust, Fail> {
@@ -159,16 +173,17 @@ fn continues(reader: &Reader, earlier: &Checkpoint, whose: &str) -> Result<(), F
     if reader.continues(earlier).map_err(unconfirmed)? {
         return Ok(());
     }
-    let (size, then) = (reader.size(), earlier.size());
+    let size = reader.size();
+    let earlier_size = earlier.size();
     let what = if earlier.origin() != reader.origin() {
         format!("the log was replaced: {whose} has a checkpoint of {}", earlier.origin())
-    } else if size < then {
+    } else if size < earlier_size {
         format!(
-            "the log was truncated, or is an older copy: it has {size} entries, and {whose} has a checkpoint of {then}"
+            "the log was truncated, or is an older copy: it has {size} entries, and {whose} has a checkpoint of {earlier_size}"
         )
     } else {
         format!(
-            "the log was rewritten: its first {then} entries do not match the checkpoint in {whose}"
+            "the log was rewritten: its first {earlier_size} entries do not match the checkpoint in {whose}"
         )
     };
     Err(broken(match earlier.signed_by(reader.key()) {
@@ -180,8 +195,13 @@ fn continues(reader: &Reader, earlier: &Checkpoint, whose: &str) -> Result<(), F
 /// The checkpoints at one `--against` path.
 struct Reference {
     path: PathBuf,
-    /// Each checkpoint, and whether its holder has seen the log fork.
-    checkpoints: Vec<(Checkpoint, bool)>,
+    checkpoints: Vec<HeldCheckpoint>,
+}
+
+struct HeldCheckpoint {
+    checkpoint: Checkpoint,
+    /// Whether its holder has seen the log fork.
+    forked: bool,
 }
 
 impl Reference {
@@ -198,7 +218,9 @@ impl Reference {
         let checkpoints = if path.is_dir() {
             let own = Reader::open(path).map_err(fail)?.checkpoint().clone();
             let held = WitnessedLog::read_all(path).map_err(fail)?.into_iter();
-            held.map(|held| (held.checkpoint, held.forked)).chain([(own, false)]).collect()
+            let held = held
+                .map(|held| HeldCheckpoint { checkpoint: held.checkpoint, forked: held.forked });
+            held.chain([HeldCheckpoint { checkpoint: own, forked: false }]).collect()
         } else {
             let text = read_saved(path)?;
             let proven = |_| text.parse().map(|proof: Proof| proof.checkpoint().clone());
@@ -209,7 +231,7 @@ impl Reference {
                 ))
                 .hint("a checkpoint is a copy of the file `checkpoint` in a log's directory")
             })?;
-            vec![(checkpoint, false)]
+            vec![HeldCheckpoint { checkpoint, forked: false }]
         };
         let path = path.to_owned();
         Ok(Self { path, checkpoints })
@@ -217,9 +239,11 @@ impl Reference {
 
     /// Checks the log against these checkpoints and returns the number of entries that they cover.
     fn check(&self, reader: &Reader, warnings: &mut Vec<String>) -> Result<u64, Fail> {
-        let (origin, path) = (reader.origin(), self.path.display().to_string());
-        let (mut size, mut others) = (None, Vec::new());
-        for (checkpoint, forked) in &self.checkpoints {
+        let origin = reader.origin();
+        let path = self.path.display().to_string();
+        let mut size = None;
+        let mut others = Vec::new();
+        for HeldCheckpoint { checkpoint, forked } in &self.checkpoints {
             let log = checkpoint.origin();
             if log == origin {
                 continues(reader, checkpoint, &path)?;
@@ -250,10 +274,15 @@ impl Reference {
 
 fn cosigned_rows(cosigners: &[Cosigner]) -> (Vec<String>, Value) {
     let at_ms = |cosigner: &Cosigner| cosigner.at_s.saturating_mul(1000);
-    let row = |c: &Cosigner| {
-        format!("cosigned  by node {} at {}: {} entries", c.node, format_utc(at_ms(c)), c.size)
+    let row = |cosigner: &Cosigner| {
+        format!(
+            "cosigned  by node {} at {}: {} entries",
+            cosigner.node,
+            format_utc(at_ms(cosigner)),
+            cosigner.size
+        )
     };
-    let object = |c: &Cosigner| json!({"node": c.node, "size": c.size, "at_ms": at_ms(c)});
+    let object = |cosigner: &Cosigner| json!({"node": cosigner.node, "size": cosigner.size, "at_ms": at_ms(cosigner)});
     let mut rows: Vec<_> = cosigners.iter().map(row).collect();
     if rows.is_empty() {
         rows.push("cosigned  by nobody".to_owned());
@@ -268,8 +297,9 @@ fn report(
     against: &[(&PathBuf, u64)],
     warnings: &[String],
 ) -> Reply {
-    let (origin, size, root) =
-        (reader.origin(), reader.size(), hex::encode(reader.checkpoint().root()));
+    let origin = reader.origin();
+    let size = reader.size();
+    let root = hex::encode(reader.checkpoint().root());
     let sizes = cosigners.iter().map(|cosigner| cosigner.size);
     let witnessed = sizes.chain(against.iter().map(|(_, size)| *size)).max().unwrap_or(0);
     let is_authentic = origin.party() != Party::Coordinator || witnessed > 0;

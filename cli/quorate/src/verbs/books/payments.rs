@@ -40,7 +40,7 @@ pub(super) async fn add_payments(
         let answer = answer.await?;
 
         for RowPayment { row_id, id, is_transfer, idempotency_key, note } in answer.payments {
-            let payments = by_row.get_mut(&row_id).filter(|it| it.len() < MAX_PAYMENTS);
+            let payments = by_row.get_mut(&row_id).filter(|payments| payments.len() < MAX_PAYMENTS);
             if let (Some(payments), Ok(id)) = (payments, <[u8; 32]>::try_from(id.as_ref())) {
                 let id = RequestId::from_bytes(id);
                 payments.push(PaymentReference {

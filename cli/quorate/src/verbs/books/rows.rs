@@ -15,20 +15,21 @@ use crate::{args::books::BooksRowsArgs, context::Context, fail::Fail, output::Re
 const JSON_ROWS: usize = 10_000;
 
 pub(super) async fn run(context: &Context, args: &BooksRowsArgs) -> Result<Reply, Fail> {
-    let is_valid =
-        |wallet: &str| WalletSelector::parse(wallet).is_ok_and(|it| it.to_child.is_none());
+    let is_valid = |wallet: &str| {
+        WalletSelector::parse(wallet).is_ok_and(|selector| selector.to_child.is_none())
+    };
     if !args.wallet.as_deref().is_none_or(is_valid) {
         return Err(Fail::invalid(ScopeError::Wallet));
     }
     let is_selected = |row: &Row| {
-        args.wallet.as_ref().is_none_or(|it| *it == row.wallet || it == row.wallet_id())
+        args.wallet.as_ref().is_none_or(|wallet| *wallet == row.wallet || wallet == row.wallet_id())
             && (args.kinds.is_empty() || args.kinds.contains(&row.kind))
     };
 
     let source = BooksSource::open(context, &args.keys).await?;
     // An empty cursor is the first page, so that a script can start with an empty variable.
     let mut cursor = args.after.clone().unwrap_or_default();
-    let mut reader = source.reader(Some(cursor.as_str()).filter(|it| !it.is_empty()))?;
+    let mut reader = source.reader(Some(cursor.as_str()).filter(|cursor| !cursor.is_empty()))?;
     if args.accept_own_payments {
         reader = reader.accept_own_payments();
     }

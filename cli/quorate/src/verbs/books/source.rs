@@ -54,7 +54,9 @@ impl BooksSource {
             confirmed_policy(&client).await?
         };
         if !is_pinned {
-            keys.extend(policy.guardians().filter_map(|it| policy.guardian_key(it.id.as_str())));
+            keys.extend(
+                policy.guardians().filter_map(|guardian| policy.guardian_key(guardian.id.as_str())),
+            );
             if keys.is_empty() {
                 let fail = Fail::invalid("the policy has no active guardian that could sign books");
                 return Err(fail.hint("set up a watcher, or pass its key with --watcher-key"));
@@ -88,7 +90,8 @@ impl BooksSource {
                     Err(BooksError::MissingPage { .. }) => break,
                     Ok(Some(batch)) => {
                         batch.rows.into_iter().for_each(|row| add(&mut sums, row));
-                        (end.cursor, end.chains) = (batch.cursor, batch.chains);
+                        end.cursor = batch.cursor;
+                        end.chains = batch.chains;
                     }
                     Ok(None) => return Ok((sums, end)),
                     Err(BooksError::Stale { issued_ms: stale_since_ms @ Some(_), .. }) => {
@@ -128,7 +131,7 @@ pub(super) fn failure(error: BooksError) -> Fail {
 
 /// Describes how far the books of a chain were compared with it.
 pub(super) fn reconciliation(progress: Option<&ChainProgress>) -> String {
-    match progress.and_then(|it| it.reconciled_block.zip(it.reconciled_ms)) {
+    match progress.and_then(|progress| progress.reconciled_block.zip(progress.reconciled_ms)) {
         Some((block, ms)) => format!("reconciled through {} (block {block})", format_utc(ms)),
         None => "not reconciled yet".to_owned(),
     }
@@ -146,7 +149,8 @@ fn read_key(text: &str) -> Result<[u8; 32], Fail> {
         return Ok(PolicyFragment::read(path).map_err(|fail| fail.hint(KEY_HINT))?.service.key);
     }
     let key = toml_edit::Document::parse(file.as_str()).ok().and_then(|entry| {
-        let machines = entry.get("machine")?.as_array_of_tables().filter(|it| it.len() == 1)?;
+        let machines =
+            entry.get("machine")?.as_array_of_tables().filter(|machines| machines.len() == 1)?;
         from_hex(machines.get(0)?.get("key")?.as_str()?)
     });
     key.ok_or_else(|| {
@@ -156,6 +160,5 @@ fn read_key(text: &str) -> Result<[u8; 32], Fail> {
 }
 
 fn from_hex(text: &str) -> Option<[u8; 32]> {
-    let mut key = [0; 32];
-    hex::decode_to_slice(text.trim(), &mut key).ok().map(|()| key)
+    hex::FromHex::from_hex(text.trim()).ok()
 }

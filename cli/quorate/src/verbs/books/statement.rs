@@ -32,14 +32,18 @@ use crate::{
 const CSV_ROWS: usize = 1_000;
 
 pub(super) async fn run(context: &Context, args: &BooksStatementArgs) -> Result<Reply, Fail> {
-    let (output, is_csv) = (context.output, args.csv || args.format.is_some());
+    let output = context.output;
+    let is_csv = args.csv || args.format.is_some();
     if output.is_json() && is_csv && args.out.is_none() {
         return Err(Fail::new(Exit::Usage, "--json and the CSV cannot share standard output")
             .hint("write the CSV with --out FILE, or omit one of them"));
     }
-    if let Some(path) = args.out.as_deref().filter(|path| path.symlink_metadata().is_ok()) {
+    if let Some(path) = &args.out
+        && path.symlink_metadata().is_ok()
+    {
         return Err(Fail::write(path, &ErrorKind::AlreadyExists.into()));
     }
+
     let [month, from, to, time_zone] =
         [&args.month, &args.from, &args.to, &args.time_zone].map(Option::as_deref);
     let (period, zone) =
@@ -58,6 +62,7 @@ pub(super) async fn run(context: &Context, args: &BooksStatementArgs) -> Result<
         output.must_see(&format!("WARNING: references and notes are missing: {cause}"));
         has_payments = false;
     }
+
     let format = args.format.unwrap_or_default();
     if format != StatementFormat::Statement {
         lines = without_inner_moves(statement.opening, lines);
@@ -70,6 +75,7 @@ pub(super) async fn run(context: &Context, args: &BooksStatementArgs) -> Result<
     let reply =
         |human: String| Reply::new(human, json).field("payments_complete", has_payments.into());
     let write = |out: &mut dyn Write| write_csv(out, format, &statement, &lines, has_prices);
+
     if let Some(path) = &args.out {
         create_atomically(path, |file| write(file))?;
         let human = format!("{}\n\nwrote {}", describe(&statement, None), path.display());
@@ -102,7 +108,9 @@ async fn tally(
 ) -> Result<(AccountStatement, Vec<StatementLine>), Fail> {
     let (tally, end) =
         source.fold(context, StatementTally::new(scope), StatementTally::add).await?;
-    if let Some(issued_ms) = end.stale_since_ms.filter(|_| !allows_stale) {
+    if let Some(issued_ms) = end.stale_since_ms
+        && !allows_stale
+    {
         let message = format!("the books have no page after {}", format_utc(issued_ms));
         return Err(Fail::new(Exit::Unavailable, message).hint(
             "check the watcher and the coordinator; --allow-stale makes the statement from the pages that there are",
@@ -134,7 +142,8 @@ fn add_values(
     lines: &mut [StatementLine],
     output: Output,
 ) -> BTreeSet<String> {
-    let (mut unpriced, decimals) = (BTreeSet::new(), statement.unit.decimals);
+    let mut unpriced = BTreeSet::new();
+    let decimals = statement.unit.decimals;
     let mut value = |time_ms, amount: SignedAmount| {
         let valuation = prices.value(time_ms, amount, decimals);
         if valuation.is_none() && !amount.is_zero() {
@@ -186,7 +195,7 @@ fn write_csv(
 }
 
 fn worth(valuation: Option<&Valuation>) -> String {
-    let worth = valuation.map(|it| format!("{} {}", it.value, it.currency));
+    let worth = valuation.map(|valuation| format!("{} {}", valuation.value, valuation.currency));
     worth.unwrap_or_default().trim_end().to_owned()
 }
 
@@ -217,9 +226,11 @@ fn describe(statement: &AccountStatement, rows: Option<String>) -> String {
 
     let warnings = statement.warnings.iter().map(|warning| format!("\nWARNING: {warning}"));
     let footer = reconciliation(statement.progress.as_ref()) + &warnings.collect::<String>();
-    let rows = rows.filter(|_| statement.row_count() > 0);
-    Vec::from_iter([title].into_iter().chain(rows).chain([aligned(&sums, 1..2), footer]))
-        .join("\n\n")
+    let sums = aligned(&sums, 1..2);
+    match rows {
+        Some(rows) if statement.row_count() > 0 => [title, rows, sums, footer].join("\n\n"),
+        _ => [title, sums, footer].join("\n\n"),
+    }
 }
 
 fn row_table(statement: &AccountStatement, lines: &[StatementLine], has_prices: bool) -> String {
@@ -233,7 +244,7 @@ fn row_table(statement: &AccountStatement, lines: &[StatementLine], has_prices: 
         if has_prices {
             cells.push(worth(valuation.as_ref()));
         }
-        let words = row.counterparty.iter().chain([label]).filter(|it| !it.is_empty()).cloned();
+        let words = row.counterparty.iter().chain([label]).filter(|word| !word.is_empty()).cloned();
         let words = words.chain(row.marks.iter().map(|mark| format!("[{mark}]")));
         cells.push(printable(&Vec::from_iter(words).join(" ")));
         cells
@@ -253,7 +264,9 @@ fn summary_json(
             "amount": sum.net(),
         })
     });
-    let warnings = warnings.iter().map(|it| json!({"code": it.code(), "message": it.to_string()}));
+    let warnings = warnings
+        .iter()
+        .map(|warning| json!({"code": warning.code(), "message": warning.to_string()}));
     json!({
         "wallet": wallet, "chain": chain.to_string(), "asset": asset.to_string(), "unit": unit.name,
         "decimals": unit.decimals, "from_ms": period.start_ms(),
@@ -268,17 +281,17 @@ fn summary_json(
 
 fn valuation_json(valuation: Option<&Valuation>) -> Value {
     valuation
-        .map(|it| json!({"price": it.price, "value": it.value, "currency": it.currency}))
+        .map(|valuation| json!({"price": valuation.price, "value": valuation.value, "currency": valuation.currency}))
         .into()
 }
 
 fn line_json(StatementLine { row, balance, label, references, valuation }: StatementLine) -> Value {
-    let payments = references.iter().map(|it| {
-        json!({"id": hex::encode(it.id.as_bytes()), "idempotency_key": it.reference, "note": it.note})
+    let payments = references.iter().map(|payment| {
+        json!({"id": hex::encode(payment.id.as_bytes()), "idempotency_key": payment.reference, "note": payment.note})
     });
     Reply::new("", json!(row))
         .field("balance", json!(balance))
-        .field("label", Some(label).filter(|it| !it.is_empty()).into())
+        .field("label", Some(label).filter(|label| !label.is_empty()).into())
         .field("payments", payments.collect())
         .field("valuation", valuation_json(valuation.as_ref()))
         .into_json()

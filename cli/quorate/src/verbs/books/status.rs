@@ -30,7 +30,8 @@ struct WalletTotal {
 type WalletTotals = BTreeMap<(String, String, String), WalletTotal>;
 
 fn add(totals: &mut WalletTotals, row: Row) {
-    let (wallet, is_deposit_address) = (row.wallet_id().to_owned(), row.child().is_some());
+    let wallet = row.wallet_id().to_owned();
+    let is_deposit_address = row.child().is_some();
     let total = totals.entry((wallet, row.chain, row.asset)).or_default();
     total.rows = total.rows.saturating_add(1);
     total.amount = total.amount.saturating_add(row.amount);
@@ -42,8 +43,10 @@ fn add(totals: &mut WalletTotals, row: Row) {
     }
     if row.kind == RowKind::Unexplained {
         let sum = total.unexplained.remove(&row.address).unwrap_or_default();
-        let sum = Some(sum.saturating_add(row.amount)).filter(|sum| !sum.is_zero());
-        total.unexplained.extend(sum.map(|sum| (row.address, sum)));
+        let sum = sum.saturating_add(row.amount);
+        if !sum.is_zero() {
+            total.unexplained.insert(row.address, sum);
+        }
     }
 }
 
@@ -61,7 +64,8 @@ pub(super) async fn run(context: &Context, args: &WatcherKeyArgs) -> Result<Repl
     lines.extend(end.chains.iter().map(describe));
 
     let heading = ["wallet", "unit", "balance", "at deposit addresses", "held", "unexplained"];
-    let (mut table, mut objects) = (vec![heading.map(str::to_owned).to_vec()], Vec::new());
+    let mut table = vec![heading.map(str::to_owned).to_vec()];
+    let mut objects = Vec::new();
     for ((wallet, chain, asset), total) in &totals {
         let unit = Unit::of_row(&source.policy, chain, asset);
         let unexplained: SignedAmount = total.unexplained.values().copied().sum();
@@ -99,7 +103,8 @@ pub(super) async fn run(context: &Context, args: &WatcherKeyArgs) -> Result<Repl
 /// `1.BOOK.ISSUED_MS.NUMBER-`.
 fn newest_page(cursor: &str) -> Option<(&str, u64, u64)> {
     let mut parts = cursor.split(['.', '-']).skip(1);
-    let (book, issued_ms) = (parts.next()?, parts.next()?.parse().ok()?);
+    let book = parts.next()?;
+    let issued_ms = parts.next()?.parse().ok()?;
     Some((book, issued_ms, parts.next()?.parse::<u64>().ok()?.saturating_add(1)))
 }
 

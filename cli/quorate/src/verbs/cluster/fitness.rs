@@ -33,7 +33,7 @@ pub(super) async fn try_assess(context: &Context, client: &Client) -> Result<Ass
 
 /// Returns the recovery key of the founding file beside the cluster file, if there is one.
 pub(super) fn accepted_recovery_key(context: &Context) -> Result<Option<[u8; 32]>, Fail> {
-    Ok(FoundingFile::accepted(&context.common.cluster)?.map(|it| it.recovery_key))
+    Ok(FoundingFile::accepted(&context.common.cluster)?.map(|file| file.recovery_key))
 }
 
 /// Returns the findings that are more than notes, worst first.

@@ -24,7 +24,8 @@ pub(super) fn lines(key: &FormerMembers) -> String {
 }
 
 pub(super) fn object(key: &FormerMembers) -> Value {
-    let node = |it: &FormerMember| json!({"index": it.index, "node_id": hex::encode(&it.node_id)});
+    let node =
+        |node: &FormerMember| json!({"index": node.index, "node_id": hex::encode(&node.node_id)});
     json!({
         "key": key.key_name, "key_id": hex::encode(&key.key_id),
         "nodes": key.nodes.iter().map(node).collect::<Vec<_>>(),

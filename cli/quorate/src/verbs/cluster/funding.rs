@@ -75,7 +75,8 @@ pub(crate) async fn check_funding(
         let confirming = reports.iter().filter(|report| report.policy_hash == hash).count();
 
         let lacks_policy = confirming < threshold && reports.len() >= threshold;
-        let lacks_backup = assessment.findings.iter().any(|it| it.check.reason == "backup_missing");
+        let lacks_backup =
+            assessment.findings.iter().any(|finding| finding.check.reason == "backup_missing");
         if (lacks_policy || lacks_backup) && started.elapsed() < SETTLE_TIMEOUT {
             tokio::time::sleep(RETRY_INTERVAL).await;
             continue;
@@ -130,7 +131,8 @@ impl FundingCheck {
         for report in &assessment.reports {
             let are_backups_usable = are_backups_usable(report, accepted.as_ref());
             // A dishonest node could list a key twice.
-            let by_key: BTreeMap<_, _> = report.shares.iter().map(|it| (&it.key_id, it)).collect();
+            let by_key: BTreeMap<_, _> =
+                report.shares.iter().map(|share| (&share.key_id, share)).collect();
             for (key_id, share) in by_key {
                 shares.entry(key_id.clone()).or_default().push(Share {
                     sharing_id: share.sharing_id.clone(),
@@ -197,11 +199,12 @@ impl FundingCheck {
     /// Returns the most backups that combine: those of one sharing, for one recovery key.
     fn count_backups(&self, shares: &[Share]) -> usize {
         let backed_up = || shares.iter().filter(|share| share.is_backed_up);
-        let combine = |one: &Share, other: &Share| {
-            one.sharing_id == other.sharing_id
-                && (self.has_accepted_recovery_key || one.recovery_keys == other.recovery_keys)
+        let combine = |share: &Share, other: &Share| {
+            share.sharing_id == other.sharing_id
+                && (self.has_accepted_recovery_key || share.recovery_keys == other.recovery_keys)
         };
-        let counts = backed_up().map(|one| backed_up().filter(|other| combine(one, other)).count());
+        let counts =
+            backed_up().map(|share| backed_up().filter(|other| combine(share, other)).count());
         counts.max().unwrap_or(0)
     }
 }
@@ -209,7 +212,7 @@ impl FundingCheck {
 /// Returns whether a node's backups were checked recently and are for the accepted recovery key. A
 /// report does not name the recovery key of manual backups.
 fn are_backups_usable(report: &BackupReport, accepted: Option<&[u8; 32]>) -> bool {
-    let has_key = |key: &[u8; 32]| report.recovery_keys.iter().any(|it| it[..] == key[..]);
+    let has_key = |key: &[u8; 32]| report.recovery_keys.iter().any(|listed| listed[..] == key[..]);
     report.check_age_ms <= MAX_CHECK_AGE_MS
         && (report.recovery_keys.is_empty() || accepted.is_none_or(has_key))
 }

@@ -82,14 +82,15 @@ fn evaluate(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
     let mut problems = Vec::new();
     let mut say = |level, text: String| problems.push((level, text));
 
-    let (blockers, spare) = (&readiness.report.blockers, readiness.report.spare_nodes);
+    let blockers = &readiness.report.blockers;
+    let spare = readiness.report.spare_nodes;
     for blocker in blockers {
         say(Level::Critical, blocker.message.clone());
     }
     for v1::BlockedWallet { wallet, message, hint, .. } in &readiness.report.blocked_wallets {
         say(Level::Critical, format!("wallet {wallet} is blocked: {message}; {hint}"));
     }
-    let lacks_quorum = blockers.iter().any(|it| it.reason == "no_quorum");
+    let lacks_quorum = blockers.iter().any(|blocker| blocker.reason == "no_quorum");
     match spare {
         _ if lacks_quorum => {}
         ..0 => say(Level::Critical, "some key or rule has too few nodes".to_owned()),
@@ -134,8 +135,8 @@ fn evaluate(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
         }
     }
 
-    for one in &info.suspended {
-        let text = format!("a credential of {} is suspended", one.person);
+    for suspension in &info.suspended {
+        let text = format!("a credential of {} is suspended", suspension.person);
         say(Level::Warning, text);
     }
 

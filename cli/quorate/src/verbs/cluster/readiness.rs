@@ -36,7 +36,8 @@ impl Readiness {
     /// The `payments` lines of the text output.
     pub(super) fn lines(&self) -> String {
         let blocked = |blocker: &v1::PaymentBlocker| {
-            let (message, hint) = (printable(&blocker.message), printable(&blocker.hint));
+            let message = printable(&blocker.message);
+            let hint = printable(&blocker.hint);
             format!("payments  BLOCKED: {message}\n          {hint}\n")
         };
         let mut lines: String = self.report.blockers.iter().map(blocked).collect();
@@ -74,7 +75,10 @@ impl Readiness {
 
     /// Describes a node's latest VM snapshot check if it timed out, with the next step.
     pub(super) fn snapshot_warning(&self, node: &v1::NodeInfo) -> Option<&'static str> {
-        self.warnings.snapshot_timeouts.contains(&node.index).then_some(
+        if !self.warnings.snapshot_timeouts.contains(&node.index) {
+            return None;
+        }
+        Some(
             "its latest VM snapshot check timed out, and it signed anyway; unless a peer was down, raise snapshots.patience in its node.toml above its rtt plus its farthest peer's",
         )
     }
@@ -83,7 +87,7 @@ impl Readiness {
     pub(super) fn blockers(&self) -> Value {
         let blockers = self.report.blockers.iter();
         blockers
-            .map(|it| json!({"reason": it.reason, "message": it.message, "hint": it.hint}))
+            .map(|blocker| json!({"reason": blocker.reason, "message": blocker.message, "hint": blocker.hint}))
             .collect()
     }
 

@@ -24,7 +24,7 @@ pub(super) async fn find(
     info: &ClusterInfo,
 ) -> BTreeSet<String> {
     let mut names: BTreeSet<_> =
-        info.unlisted_certificates.iter().map(|it| printable(it)).collect();
+        info.unlisted_certificates.iter().map(|name| printable(name)).collect();
     if let Some(name) = local_name(context)
         && let Ok(policy) = active_policy(client).await
         && party_names(&policy).all(|party| party != name)

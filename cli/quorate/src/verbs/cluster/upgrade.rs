@@ -57,87 +57,89 @@ struct UpgradePlan {
 /// The coordinator is unreachable or refuses the request.
 pub(super) async fn check(context: &Context) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
-    let facts = ClusterSnapshot {
+    let snapshot = ClusterSnapshot {
         info: client.cluster_info().await?,
         keys: client.keys().await?,
         orders: client.orders(false, ORDERS).await?,
         schema: active_policy(&client).await.ok().map(|policy| policy.schema()),
     };
-    let unlisted = unlisted_certificates::find(context, &client, &facts.info).await;
-    Ok(unlisted_certificates::add_to(reply(&plan_upgrade(&facts)), unlisted))
+    let unlisted = unlisted_certificates::find(context, &client, &snapshot.info).await;
+    Ok(unlisted_certificates::add_to(reply(&plan_upgrade(&snapshot)), unlisted))
 }
 
-fn reply(outlook: &UpgradePlan) -> Reply {
-    let mut human = match &outlook.next {
-        _ if outlook.left.is_empty() => format!("every host runs {SOFTWARE}\n"),
+fn reply(plan: &UpgradePlan) -> Reply {
+    let mut human = match &plan.next {
+        _ if plan.left.is_empty() => format!("every host runs {SOFTWARE}\n"),
         Some(next) => format!("{next} may be upgraded now\n"),
         None => "no host may be upgraded now\n".to_owned(),
     };
 
-    for obstacle in &outlook.obstacles {
+    for obstacle in &plan.obstacles {
         human.push_str(&format!("  {obstacle}\n"));
     }
-    for key in &outlook.pauses {
+    for key in &plan.pauses {
         human.push_str(&format!(
             "  key {key} has no spare node: it cannot sign until that host is back, and its requests will wait\n"
         ));
     }
-    if !outlook.left.is_empty() {
-        human.push_str(&format!("order: {}\n", outlook.left.join(", ")));
+    if !plan.left.is_empty() {
+        human.push_str(&format!("order: {}\n", plan.left.join(", ")));
     }
 
     // No feature waits for the last host, but scripts may read `off`.
     let json = json!({
-        "software": SOFTWARE, "next": outlook.next, "left": outlook.left, "obstacles": outlook.obstacles,
-        "pauses": outlook.pauses, "off": [],
+        "software": SOFTWARE, "next": plan.next, "left": plan.left, "obstacles": plan.obstacles,
+        "pauses": plan.pauses, "off": [],
     });
     let reply = Reply::new(human, json);
-    if outlook.obstacles.is_empty() { reply } else { reply.exit(Exit::CheckFailed) }
+    if plan.obstacles.is_empty() { reply } else { reply.exit(Exit::CheckFailed) }
 }
 
-fn plan_upgrade(facts: &ClusterSnapshot) -> UpgradePlan {
-    let nodes = &facts.info.nodes;
+fn plan_upgrade(snapshot: &ClusterSnapshot) -> UpgradePlan {
+    let nodes = &snapshot.info.nodes;
     let mut old: Vec<&NodeInfo> = nodes.iter().filter(|node| !is_upgraded(node)).collect();
     // Disconnected nodes first: upgrading them costs no availability.
     old.sort_by_key(|node| (node.connected, node.index));
-    let coordinator = (facts.info.software != SOFTWARE).then(|| COORDINATOR.to_owned());
+    let coordinator = (snapshot.info.software != SOFTWARE).then(|| COORDINATOR.to_owned());
 
-    let mut outlook = UpgradePlan {
+    let mut plan = UpgradePlan {
         left: coordinator.iter().cloned().collect(),
-        obstacles: operations_in_progress(facts),
+        obstacles: operations_in_progress(snapshot),
         ..UpgradePlan::default()
     };
-    outlook.left.extend(old.iter().map(|node| host(node)));
+    plan.left.extend(old.iter().map(|node| host(node)));
 
-    if facts.info.clock.is_some() {
+    if snapshot.info.clock.is_some() {
         let clock = "the coordinator has a clock fault: see `quorate cluster status`";
-        outlook.obstacles.push(clock.to_owned());
+        plan.obstacles.push(clock.to_owned());
     }
-    let too_old = versions::of_coordinator(&facts.info);
-    outlook.obstacles.extend(too_old.map(|problem| format!("the coordinator {problem}")));
-    outlook.obstacles.extend(nodes.iter().flat_map(node_problems));
-    if outlook.left.is_empty()
-        && let Some(schema) = facts.schema.filter(|schema| *schema < CURRENT_SCHEMA)
+    if let Some(problem) = versions::of_coordinator(&snapshot.info) {
+        plan.obstacles.push(format!("the coordinator {problem}"));
+    }
+    plan.obstacles.extend(nodes.iter().flat_map(node_problems));
+    if plan.left.is_empty()
+        && let Some(schema) = snapshot.schema
+        && schema < CURRENT_SCHEMA
     {
-        outlook.obstacles.push(format!(
+        plan.obstacles.push(format!(
             "the policy still has schema {schema}: upgrade the other programs, then run `quorate policy upgrade`"
         ));
     }
-    if !outlook.obstacles.is_empty() {
-        return outlook;
+    if !plan.obstacles.is_empty() {
+        return plan;
     }
 
-    let spare = |node: &&&NodeInfo| blockers_without(facts, node).is_empty();
+    let spare = |node: &&&NodeInfo| blockers_without(snapshot, node).is_empty();
     match (coordinator, old.iter().find(spare), old.first()) {
-        (Some(coordinator), ..) => outlook.next = Some(coordinator),
+        (Some(coordinator), ..) => plan.next = Some(coordinator),
         (None, Some(node), _) => {
-            outlook.next = Some(host(node));
-            outlook.pauses = paused_without(facts, node);
+            plan.next = Some(host(node));
+            plan.pauses = paused_without(snapshot, node);
         }
-        (None, None, Some(first)) => outlook.obstacles = blockers_without(facts, first),
+        (None, None, Some(first)) => plan.obstacles = blockers_without(snapshot, first),
         (None, None, None) => {}
     }
-    outlook
+    plan
 }
 
 fn host(node: &NodeInfo) -> String {
@@ -151,15 +153,15 @@ fn is_upgraded(node: &NodeInfo) -> bool {
 }
 
 /// Lists the operations that must not be interrupted.
-fn operations_in_progress(facts: &ClusterSnapshot) -> Vec<String> {
-    let orders = facts.orders.iter().filter(|order| order.is(OperationState::Running));
+fn operations_in_progress(snapshot: &ClusterSnapshot) -> Vec<String> {
+    let orders = snapshot.orders.iter().filter(|order| order.is(OperationState::Running));
     let orders = orders.map(|order| {
         let id: String = hex::encode(&order.request_id).chars().take(8).collect();
         format!("order {id} is in progress: follow it with `quorate proposal watch {id}`")
     });
-    let made =
+    let is_being_generated =
         |key: &&KeyInfo| matches!(key.state(), Some(KeyStatus::Running | KeyStatus::Pending));
-    let keys = facts.keys.iter().filter(made);
+    let keys = snapshot.keys.iter().filter(is_being_generated);
     let keys = keys.map(|key| {
         let name = printable(&key.name);
         format!(
@@ -171,11 +173,16 @@ fn operations_in_progress(facts: &ClusterSnapshot) -> Vec<String> {
 
 /// Lists a node's problems that an upgrade or a restart would make worse.
 fn node_problems(node: &NodeInfo) -> Vec<String> {
-    let (host, mut found) = (host(node), Vec::new());
-    let Some(status) = node.status.as_ref().filter(|_| node.connected) else {
-        return found;
+    let status = match &node.status {
+        Some(status) if node.connected => status,
+        _ => return Vec::new(),
     };
-    found.extend(versions::of_node(node).map(|problem| format!("{host} {problem}")));
+
+    let host = host(node);
+    let mut found = Vec::new();
+    if let Some(problem) = versions::of_node(node) {
+        found.push(format!("{host} {problem}"));
+    }
     let fault = status.clock.as_ref().map(|clock| clock.fault.as_str());
     if status.clock_ms == 0 || fault.is_some_and(|fault| !fault.is_empty()) {
         found.push(format!("{host} does not trust its clock: correct the clock"));
@@ -205,28 +212,29 @@ fn is_ready(info: &ClusterInfo, node: &NodeInfo) -> bool {
 
 /// Counts the holders of a key that can sign together while one node is stopped. Of two nodes with
 /// an unusable pair setup, only one counts.
-fn signers_without(facts: &ClusterSnapshot, key: &KeyInfo, stopped: u32) -> u32 {
+fn signers_without(snapshot: &ClusterSnapshot, key: &KeyInfo, stopped: u32) -> u32 {
     let ready = |node: &&NodeInfo| {
-        node.index != stopped && key.nodes.contains(&node.index) && is_ready(&facts.info, node)
+        node.index != stopped && key.nodes.contains(&node.index) && is_ready(&snapshot.info, node)
     };
-    let nodes: Vec<&NodeInfo> = facts.info.nodes.iter().filter(ready).collect();
+    let nodes: Vec<&NodeInfo> = snapshot.info.nodes.iter().filter(ready).collect();
     let mut able: BTreeSet<u32> = nodes.iter().map(|node| node.index).collect();
-    let needs_pairs = key.scheme.starts_with("ecdsa");
-    for node in nodes.iter().filter(|_| needs_pairs) {
-        let mut pairs = node.status.iter().flat_map(|status| &status.pairs);
-        let apart = pairs.any(|pair| {
-            able.contains(&pair.peer)
-                && matches!(
-                    pair.state(),
-                    Some(
-                        PairSetupState::Poisoned
-                            | PairSetupState::Stopped
-                            | PairSetupState::Rekeying
+    if key.scheme.starts_with("ecdsa") {
+        for node in &nodes {
+            let mut pairs = node.status.iter().flat_map(|status| &status.pairs);
+            let has_broken_pair = pairs.any(|pair| {
+                able.contains(&pair.peer)
+                    && matches!(
+                        pair.state(),
+                        Some(
+                            PairSetupState::Poisoned
+                                | PairSetupState::Stopped
+                                | PairSetupState::Rekeying
+                        )
                     )
-                )
-        });
-        if apart {
-            able.remove(&node.index);
+            });
+            if has_broken_pair {
+                able.remove(&node.index);
+            }
         }
     }
     u32::try_from(able.len()).unwrap_or(u32::MAX)
@@ -234,14 +242,14 @@ fn signers_without(facts: &ClusterSnapshot, key: &KeyInfo, stopped: u32) -> u32 
 
 /// The active keys that cannot sign without this node.
 fn dependent_keys<'a>(
-    facts: &'a ClusterSnapshot,
+    snapshot: &'a ClusterSnapshot,
     node: &'a NodeInfo,
 ) -> impl Iterator<Item = &'a KeyInfo> {
-    facts.keys.iter().filter(|key| {
+    snapshot.keys.iter().filter(|key| {
         key.is(KeyStatus::Active)
             && node.connected
             && key.nodes.contains(&node.index)
-            && signers_without(facts, key, node.index) < key.threshold
+            && signers_without(snapshot, key, node.index) < key.threshold
     })
 }
 
@@ -252,8 +260,8 @@ fn needs_all(key: &KeyInfo) -> bool {
 }
 
 /// Describes the keys that block a node's upgrade because other holders are unavailable.
-fn blockers_without(facts: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
-    let stuck = dependent_keys(facts, node).filter(|key| !needs_all(key));
+fn blockers_without(snapshot: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
+    let stuck = dependent_keys(snapshot, node).filter(|key| !needs_all(key));
     stuck
         .map(|key| {
             format!(
@@ -266,8 +274,8 @@ fn blockers_without(facts: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
 }
 
 /// The keys that unavoidably pause while a node is stopped.
-fn paused_without(facts: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
-    let paused = dependent_keys(facts, node).filter(|key| needs_all(key));
+fn paused_without(snapshot: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
+    let paused = dependent_keys(snapshot, node).filter(|key| needs_all(key));
     paused.map(|key| printable(&key.name)).collect()
 }
 
@@ -314,7 +322,7 @@ mod tests {
 
     /// Three nodes with a 2-of-3 key. The coordinator and the first `upgraded` nodes run this
     /// build.
-    fn facts(upgraded: u32) -> ClusterSnapshot {
+    fn snapshot(upgraded: u32) -> ClusterSnapshot {
         ClusterSnapshot {
             info: ClusterInfo {
                 nodes: (1..=3).map(|index| node(index, index <= upgraded)).collect(),
@@ -328,59 +336,59 @@ mod tests {
     }
 
     /// Disconnects a node and removes it from the first key's holders.
-    fn away(facts: &mut ClusterSnapshot, index: u32) {
-        let mut nodes = facts.info.nodes.iter_mut();
+    fn away(snapshot: &mut ClusterSnapshot, index: u32) {
+        let mut nodes = snapshot.info.nodes.iter_mut();
         let gone = nodes.find(|node| node.index == index).unwrap();
         (gone.connected, gone.status) = (false, None);
-        facts.keys[0].nodes.retain(|node| *node != index);
+        snapshot.keys[0].nodes.retain(|node| *node != index);
     }
 
     #[test]
     fn the_coordinator_is_upgraded_and_then_one_node_after_the_other() {
-        let mut old = facts(0);
+        let mut old = snapshot(0);
         old.info.software = PREVIOUS.to_owned();
-        let outlook = plan_upgrade(&old);
-        assert_eq!(outlook.left, ["coordinator", "node-1", "node-2", "node-3"]);
-        assert_eq!(outlook.next.as_deref(), Some("coordinator"));
+        let plan = plan_upgrade(&old);
+        assert_eq!(plan.left, ["coordinator", "node-1", "node-2", "node-3"]);
+        assert_eq!(plan.next.as_deref(), Some("coordinator"));
         let order = ["node-1", "node-2", "node-3"];
         for upgraded in 0..=3 {
-            let outlook = plan_upgrade(&facts(upgraded));
+            let plan = plan_upgrade(&snapshot(upgraded));
             let left = &order[usize::try_from(upgraded).unwrap()..];
-            assert_eq!(outlook.left, left);
-            assert_eq!(outlook.next.as_deref(), left.first().copied());
-            assert!(outlook.obstacles.is_empty() && outlook.pauses.is_empty());
+            assert_eq!(plan.left, left);
+            assert_eq!(plan.next.as_deref(), left.first().copied());
+            assert!(plan.obstacles.is_empty() && plan.pauses.is_empty());
         }
-        assert_eq!(plan_upgrade(&facts(3)), UpgradePlan::default());
+        assert_eq!(plan_upgrade(&snapshot(3)), UpgradePlan::default());
     }
 
     #[test]
     fn a_disconnected_node_comes_first_and_no_other_may_be_stopped() {
-        let mut one = facts(0);
+        let mut one = snapshot(0);
         away(&mut one, 2);
-        let outlook = plan_upgrade(&one);
-        assert_eq!(outlook.next.as_deref(), Some("node-2"));
-        assert_eq!(outlook.left, ["node-2", "node-1", "node-3"]);
+        let plan = plan_upgrade(&one);
+        assert_eq!(plan.next.as_deref(), Some("node-2"));
+        assert_eq!(plan.left, ["node-2", "node-1", "node-3"]);
 
         // An upgraded node that is drained: the others must wait for it.
-        let mut drained = facts(0);
+        let mut drained = snapshot(0);
         drained.info.nodes[1] = NodeInfo { drained: true, ..node(2, true) };
-        let outlook = plan_upgrade(&drained);
-        assert_eq!(outlook.next, None);
-        assert!(outlook.obstacles[0].contains("hot"), "{outlook:?}");
+        let plan = plan_upgrade(&drained);
+        assert_eq!(plan.next, None);
+        assert!(plan.obstacles[0].contains("hot"), "{plan:?}");
     }
 
     #[test]
     fn a_key_that_all_holders_sign_for_pauses() {
-        let mut both = facts(0);
+        let mut both = snapshot(0);
         both.keys = vec![key("ed25519", 2, &[1, 2])];
-        let outlook = plan_upgrade(&both);
-        assert_eq!(outlook.next.as_deref(), Some("node-1"));
-        assert_eq!(outlook.pauses, ["hot"]);
+        let plan = plan_upgrade(&both);
+        assert_eq!(plan.next.as_deref(), Some("node-1"));
+        assert_eq!(plan.pauses, ["hot"]);
     }
 
     #[test]
     fn two_nodes_with_an_unusable_pair_count_as_one_for_ecdsa() {
-        let mut parted = facts(0);
+        let mut parted = snapshot(0);
         let poisoned = PairState { peer: 3, status: "poisoned".to_owned(), ..PairState::default() };
         let status = parted.info.nodes[1].status.as_mut().unwrap();
         status.pairs.push(poisoned);
@@ -393,37 +401,37 @@ mod tests {
     #[test]
     fn nothing_is_stopped_during_a_ceremony_or_with_a_bad_clock_or_a_full_disk() {
         let bad = |change: fn(&mut ClusterSnapshot)| {
-            let mut facts = facts(0);
-            change(&mut facts);
-            let outlook = plan_upgrade(&facts);
-            assert_eq!(outlook.next, None);
-            assert_eq!(outlook.obstacles.len(), 1, "{outlook:?}");
-            outlook.obstacles[0].clone()
+            let mut snapshot = snapshot(0);
+            change(&mut snapshot);
+            let plan = plan_upgrade(&snapshot);
+            assert_eq!(plan.next, None);
+            assert_eq!(plan.obstacles.len(), 1, "{plan:?}");
+            plan.obstacles[0].clone()
         };
-        let order = bad(|facts| {
-            facts.orders.push(OrderStatus {
+        let order = bad(|snapshot| {
+            snapshot.orders.push(OrderStatus {
                 request_id: vec![0xab; 32].into(),
                 state: "running".to_owned(),
                 ..OrderStatus::default()
             });
         });
         assert!(order.contains("order abababab"), "{order}");
-        bad(|facts| {
-            facts.keys.push(KeyInfo { state: "running".to_owned(), ..key("ecdsa", 2, &[]) });
+        bad(|snapshot| {
+            snapshot.keys.push(KeyInfo { state: "running".to_owned(), ..key("ecdsa", 2, &[]) });
         });
-        bad(|facts| facts.info.nodes[2].clock_offset_ms = -300_001);
-        bad(|facts| facts.info.clock = Some(ClockState::default()));
-        bad(|facts| {
-            let status = facts.info.nodes[0].status.as_mut().unwrap();
+        bad(|snapshot| snapshot.info.nodes[2].clock_offset_ms = -300_001);
+        bad(|snapshot| snapshot.info.clock = Some(ClockState::default()));
+        bad(|snapshot| {
+            let status = snapshot.info.nodes[0].status.as_mut().unwrap();
             status.clock =
                 Some(ClockState { fault: "it went back".to_owned(), ..ClockState::default() });
         });
-        bad(|facts| {
-            let status = facts.info.nodes[0].status.as_mut().unwrap();
+        bad(|snapshot| {
+            let status = snapshot.info.nodes[0].status.as_mut().unwrap();
             status.free_bytes_least = 1;
         });
         // An order that waits for signatures interrupts nothing.
-        let mut waiting = facts(0);
+        let mut waiting = snapshot(0);
         waiting.orders.push(OrderStatus { state: "waiting".to_owned(), ..OrderStatus::default() });
         assert!(plan_upgrade(&waiting).obstacles.is_empty());
     }

@@ -34,21 +34,25 @@ pub(in crate::verbs) async fn confirmed_policy(
         return None;
     }
     let text = client.policy(0).await.ok()?.document;
-    let is_same = PolicyHash::of(&text).as_bytes() == review.policy();
-    Document::parse(&text).ok().filter(|_| is_same)
+    if PolicyHash::of(&text).as_bytes() != review.policy() {
+        return None;
+    }
+    Document::parse(&text).ok()
 }
 
 impl Names {
     /// Returns `None` if no name can be authenticated. The summary is complete without them.
     pub(in crate::verbs) async fn of(client: &Client, review: &Review) -> Option<Self> {
-        let (policy, intent) = (confirmed_policy(client, review).await?, review.intent());
+        let policy = confirmed_policy(client, review).await?;
+        let intent = review.intent();
         let sender = client.reported_wallet(&intent.wallet).await.ok()?;
         let transfers = decode_intent(&policy, intent, &sender).ok()?.transfers;
         let chain = Chain::parse(&intent.chain).ok()?;
         let mut names = Self { lines: assets(&policy, chain, &transfers), ..Self::default() };
 
         let others = policy.wallets().values();
-        let others = others.filter(|it| it.chain == chain && it.id.as_str() != intent.wallet);
+        let others =
+            others.filter(|wallet| wallet.chain == chain && wallet.id.as_str() != intent.wallet);
         let others = Vec::from_iter(others);
         if others.is_empty() {
             return Some(names);
@@ -59,12 +63,13 @@ impl Names {
         else {
             return Some(names);
         };
-        let (roster, mut nodes) = (Roster::from(client.cluster()), info.nodes);
+        let roster = Roster::from(client.cluster());
+        let mut nodes = info.nodes;
         let retired = policy.retired_nodes();
-        nodes.retain(|node| !retired.iter().any(|it| u32::from(*it) == node.index));
+        nodes.retain(|node| !retired.iter().any(|index| u32::from(*index) == node.index));
 
         for wallet in others {
-            let mut keys = wallets.iter().filter_map(|it| it.key.as_ref());
+            let mut keys = wallets.iter().filter_map(|reported| reported.key.as_ref());
             let Some(key) = keys.find(|key| key.id() == wallet.key_id) else {
                 continue;
             };
@@ -81,7 +86,8 @@ impl Names {
 
 /// Names the assets that the summary's details give only as coins or by address.
 fn assets(policy: &Document, chain: Chain, transfers: &[Transfer]) -> Vec<String> {
-    let all = BTreeSet::from_iter(transfers.iter().map(|it| it.asset).chain([Asset::Native]));
+    let all =
+        BTreeSet::from_iter(transfers.iter().map(|transfer| transfer.asset).chain([Asset::Native]));
     let name = |asset| {
         let (name, decimals) = network_unit(policy, chain, asset)?;
         let symbol = implementation(chain.family()).coin_symbol(chain);
@@ -101,9 +107,9 @@ fn paid_accounts(
 ) -> Option<BTreeSet<Address>> {
     let child = key.child(&DerivationPath::new(wallet.path.clone()).ok()?).ok()?;
     let own = Address::parse(&child.address(&wallet.chain.to_string()).ok()?).ok()?;
-    let is_own = |it: &&Transfer| {
-        let holds = |mint| token_accounts(own, mint).any(|account| account == it.to);
-        it.to == own || token_address(it.asset).is_some_and(holds)
+    let is_own = |transfer: &&Transfer| {
+        let holds = |mint| token_accounts(own, mint).any(|account| account == transfer.to);
+        transfer.to == own || token_address(transfer.asset).is_some_and(holds)
     };
-    Some(transfers.iter().filter(is_own).map(|it| it.to).collect())
+    Some(transfers.iter().filter(is_own).map(|transfer| transfer.to).collect())
 }

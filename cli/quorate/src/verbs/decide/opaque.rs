@@ -45,7 +45,9 @@ pub(super) fn show_text(output: Output, intent: &Intent) {
             data.algorithm
         ));
         show_rows(output, &data.namespace);
-    } else if let Some(text) = str::from_utf8(message).ok().filter(|it| !it.contains(is_binary)) {
+    } else if let Ok(text) = str::from_utf8(message)
+        && !text.contains(is_binary)
+    {
         output.must_see("The message is this text, which the initiator wrote:");
         show_rows(output, text);
     }
@@ -53,7 +55,8 @@ pub(super) fn show_text(output: Output, intent: &Intent) {
 
 /// Prints untrusted text as printable ASCII, with a margin that no other output has.
 fn show_rows(output: Output, text: &str) {
-    let (mut row, mut rest) = (String::new(), text.chars().peekable());
+    let mut row = String::new();
+    let mut rest = text.chars().peekable();
     while let Some(c) = rest.next() {
         match c {
             '"' | '\'' => row.push(c),
@@ -86,7 +89,8 @@ pub(super) fn check(
 
     let ssh = SshSignedData::of_message(message);
     let algorithm = ssh.as_ref().map_or(HashAlg::Sha256, |data| data.algorithm);
-    let (hash, file) = (hash_file(path, algorithm)?, path.display());
+    let hash = hash_file(path, algorithm)?;
+    let file = path.display();
     // A file that holds the data of an SSH signature must not pass for that signature's file.
     let outcome = match ssh {
         Some(data) if data.file_hash == hash && data.namespace == namespace => {

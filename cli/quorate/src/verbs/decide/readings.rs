@@ -50,7 +50,8 @@ pub(super) fn show(output: Output, readings: &SummaryComparison) {
 
         output.must_see(&format!("      node {} {what}", node.node));
         if let (Verdict::Differs, Some(signed)) = (node.verdict, &node.signed) {
-            let (ours, theirs) = (readings.lines().all(), signed.reading().lines().all());
+            let ours = readings.lines().all();
+            let theirs = signed.reading().lines().all();
             let same = ours.iter().zip(theirs).take_while(|(a, b)| a == b).count();
             let line = theirs.get(same).map_or("(nothing)", String::as_str);
             let number = same.saturating_add(1);
@@ -71,10 +72,10 @@ pub(super) fn object(readings: &SummaryComparison, rendered: &TransactionSummary
         })
     };
 
-    let label = |it: &EntryLabel| {
+    let label = |entry: &EntryLabel| {
         json!({
-            "list": it.list.as_str(), "address": it.address.to_string(), "to": it.to.to_string(),
-            "label": it.label, "addition": it.addition.to_string(),
+            "list": entry.list.as_str(), "address": entry.address.to_string(), "to": entry.to.to_string(),
+            "label": entry.label, "addition": entry.addition.to_string(),
         })
     };
 

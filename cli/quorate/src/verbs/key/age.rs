@@ -14,23 +14,20 @@ const DAY: u64 = 24 * HOUR;
 
 /// Formats a duration in its largest unit, such as `3 d`, rounded down.
 fn format_duration(ms: u64) -> String {
-    [(DAY, "d"), (HOUR, "h"), (MINUTE, "min")]
-        .into_iter()
-        .find(|(unit, _)| ms >= *unit)
-        .map_or_else(
-            || format!("{} s", ms / SECOND),
-            |(unit, word)| format!("{} {word}", ms.checked_div(unit).unwrap_or_default()),
-        )
+    match ms {
+        DAY.. => format!("{} d", ms / DAY),
+        HOUR.. => format!("{} h", ms / HOUR),
+        MINUTE.. => format!("{} min", ms / MINUTE),
+        _ => format!("{} s", ms / SECOND),
+    }
 }
 
 /// The age of the active shares; `None` for a key that is not active.
-#[must_use]
 pub(super) fn of(key: &KeyInfo, now_ms: u64) -> Option<u64> {
     (key.since_ms != 0).then(|| now_ms.saturating_sub(key.since_ms))
 }
 
 /// The age and the next refresh in one short phrase, for a list.
-#[must_use]
 pub(super) fn short(key: &KeyInfo, now_ms: u64) -> String {
     let Some(age) = of(key, now_ms) else {
         return "-".to_owned();
@@ -46,7 +43,6 @@ pub(super) fn short(key: &KeyInfo, now_ms: u64) -> String {
 }
 
 /// The age and the next refresh as lines, for `key show`.
-#[must_use]
 pub(super) fn lines(key: &KeyInfo, now_ms: u64) -> String {
     let Some(age) = of(key, now_ms) else {
         return String::new();
@@ -85,7 +81,6 @@ pub(super) fn lines(key: &KeyInfo, now_ms: u64) -> String {
 }
 
 /// The age and the next refresh as JSON. Times are Unix milliseconds, or null if unset.
-#[must_use]
 pub(super) fn object(key: &KeyInfo, now_ms: u64) -> Value {
     let time = |ms: u64| (ms != 0).then_some(ms);
     json!({

@@ -32,6 +32,7 @@ pub(in crate::verbs) async fn list(
     let funding = check_source(context, &client, args, Some(hash)).await?;
     let WalletKey { key, main_address: main } =
         WalletKey::find(&funding, &client.keys().await?, wallet)?;
+
     let chain = wallet.chain.to_string();
     let json = json!({
         "wallet": id.as_str(), "chain": chain, "key_id": hex::encode(wallet.key_id),
@@ -49,7 +50,8 @@ pub(in crate::verbs) async fn list(
     };
 
     let parent_path = DerivationPath::new(range.parent()).map_err(Fail::invalid)?;
-    let (parent, scheme) = (key.child(&parent_path)?, key.scheme());
+    let parent = key.child(&parent_path)?;
+    let scheme = key.scheme();
     let deposits = DepositAddresses::new(key, &chain, &range.to_string())?;
 
     let (start, end) = range.indices().into_inner();
@@ -58,25 +60,13 @@ pub(in crate::verbs) async fn list(
     deposits.address(first)?;
     let count = args.count.unwrap_or(DEFAULT_COUNT);
     let mut indices: Vec<u32> =
-        (first..first.saturating_add(count)).filter(|it| *it <= end).collect();
+        (first..first.saturating_add(count)).filter(|index| *index <= end).collect();
 
     let last_watched = client.last_watched_index(id.as_str()).await?;
-    let mut exit = Exit::Done;
-    if let Some(last) = last_watched
-        && indices.last().is_some_and(|index| *index > last)
-    {
-        let message = format!("a deposit beyond index {last} would not be credited");
-        let fail = Fail::new(Exit::Unavailable, message)
-            .hint("hand out consecutive indices, or raise the watcher's watch.lookahead");
-        if first > last {
-            return Err(fail);
-        }
-        indices.retain(|index| *index <= last);
-        if args.count.is_some() {
-            context.output.must_see(&format!("the list is incomplete: {}", withheld(&fail)));
-            exit = fail.exit;
-        }
-    }
+    let exit = match last_watched {
+        Some(last) => drop_unwatched(context, args, &mut indices, last)?,
+        None => Exit::Done,
+    };
 
     let rows = indices.iter().zip(derive_all(&deposits, &indices)?);
     let rows = rows.filter_map(|(index, address)| {
@@ -106,6 +96,7 @@ pub(in crate::verbs) async fn list(
             .field("addresses", rows.collect())
             .exit(exit));
     }
+
     // On standard error, so that standard output holds only the list.
     context.output.note(&format!("wallet {id} on {chain}: main address {main}, children {range}"));
     let text: String = if args.csv {
@@ -115,6 +106,32 @@ pub(in crate::verbs) async fn list(
         rows.map(|(_, address, path)| format!("{address}  {path}  {chain}\n")).collect()
     };
     Ok(Reply::new(text, Value::Null).exit(exit))
+}
+
+/// Removes the indices after the `last` that the watcher covers, and returns the exit code.
+fn drop_unwatched(
+    context: &Context,
+    args: &KeyAddressArgs,
+    indices: &mut Vec<u32>,
+    last: u32,
+) -> Result<Exit, Fail> {
+    if indices.iter().all(|index| *index <= last) {
+        return Ok(Exit::Done);
+    }
+    indices.retain(|index| *index <= last);
+
+    let message = format!("a deposit beyond index {last} would not be credited");
+    let fail = Fail::new(Exit::Unavailable, message)
+        .hint("hand out consecutive indices, or raise the watcher's watch.lookahead");
+    if indices.is_empty() {
+        return Err(fail);
+    }
+    // The default count is no promise.
+    if args.count.is_none() {
+        return Ok(Exit::Done);
+    }
+    context.output.must_see(&format!("the list is incomplete: {}", withheld(&fail)));
+    Ok(fail.exit)
 }
 
 /// Derives the addresses in order, on all processors.

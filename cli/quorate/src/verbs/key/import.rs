@@ -15,7 +15,7 @@ use quorate_recover::import::{CHECK_HINT, Form, ImportedKey, ImportedSecret, Key
 use serde_json::{Value, json};
 
 use self::dealer::Committee;
-use super::{new_key_chains, wait_for_confirmations, withheld_line};
+use super::{NewKeyFunding, check_new_key, wait_for_confirmations, withheld_line};
 use crate::{
     args::KeyImportArgs,
     bounded,
@@ -64,7 +64,7 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
     let info = wait_for_confirmations(&client, &args.key.name).await?;
     drop(progress);
 
-    let (is_fit, chains) = new_key_chains(context, &client, &info, &key).await;
+    let NewKeyFunding { is_fit, chains } = check_new_key(context, &client, &info, &key).await;
     let refusal = chains.as_ref().err().map(withheld);
     let lines =
         if chains.is_ok() { address_lines(&known) } else { withheld_line(refusal.as_deref()) };

@@ -8,7 +8,7 @@ use crate::output::printable;
 
 /// Describes a service's clock fault, with its start and latest end.
 #[must_use]
-pub(crate) fn words(clock: &ClockState) -> String {
+pub(crate) fn describe(clock: &ClockState) -> String {
     let mut text = printable(&clock.fault);
     if clock.since_ms > 0 {
         text.push_str(&format!(", since {}", format_utc(clock.since_ms)));
@@ -39,10 +39,10 @@ mod tests {
             until_ms: 1_796_112_000_000,
         };
         assert_eq!(
-            words(&clock),
+            describe(&clock),
             "the wall clock is 8 h behind[2K, since 2026-12-01T00:00:00Z, until 2026-12-01T08:00:00Z at the latest"
         );
         (clock.since_ms, clock.until_ms) = (0, 0);
-        assert_eq!(words(&clock), "the wall clock is 8 h behind[2K");
+        assert_eq!(describe(&clock), "the wall clock is 8 h behind[2K");
     }
 }

@@ -23,13 +23,18 @@ pub(crate) fn one_line(text: &str) -> String {
 /// Returns whether a member reports that it has no share of the key's epoch, not even a prepared
 /// one.
 fn is_outdated(holder: &KeyHolder, key: &KeyInfo) -> bool {
-    let Some(state) = holder.state.as_ref().filter(|_| holder.member) else { return false };
+    if !holder.member {
+        return false;
+    }
+    let Some(state) = &holder.state else { return false };
     let is_prepared = state.prepared.iter().any(|prepared| prepared.sharing == key.sharing);
     state.is(ShareState::Lost) || (state.epoch < key.epoch && !is_prepared)
 }
 
 fn outdated_share_wait(node: u32, key: &KeyInfo) -> RecoveryWait {
-    let (name, epoch, threshold) = (&key.name, key.epoch, key.threshold);
+    let name = &key.name;
+    let epoch = key.epoch;
+    let threshold = key.threshold;
     RecoveryWait {
         node,
         stage: RecoveryStage::Sharing.to_string(),
@@ -63,8 +68,9 @@ impl Waits {
         for key in keys.iter().filter(cannot_sign) {
             for holder in key.holders.iter().filter(|holder| is_outdated(holder, key)) {
                 // A node has one wait: that of its earliest stage.
-                self.0
-                    .retain(|it| it.node != holder.node || !it.is(RecoveryStage::IdempotencyKeys));
+                self.0.retain(|wait| {
+                    wait.node != holder.node || !wait.is(RecoveryStage::IdempotencyKeys)
+                });
                 if self.0.iter().all(|wait| wait.node != holder.node) {
                     self.0.push(outdated_share_wait(holder.node, key));
                 }
@@ -86,11 +92,13 @@ impl Waits {
                 None => &wait.stage,
             };
             let peers: Vec<String> = wait.peers.iter().map(|peer| format!("node {peer}")).collect();
-            let peers = match peers.is_empty() {
-                true => String::new(),
-                false => format!(", waits for {}", peers.join(" and ")),
+            let peers = if peers.is_empty() {
+                String::new()
+            } else {
+                format!(", waits for {}", peers.join(" and "))
             };
-            let (cause, remedy) = (one_line(&wait.cause), one_line(&wait.remedy));
+            let cause = one_line(&wait.cause);
+            let remedy = one_line(&wait.remedy);
             format!("  {}{peers}: {cause}\n    next: {remedy}\n", printable(stage))
         });
         lines.collect()

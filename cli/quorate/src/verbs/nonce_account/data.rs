@@ -44,17 +44,14 @@ fn parse(bytes: &[u8]) -> Result<Account, Fail> {
     }
     let text = input::text(bytes).filter(|text| !text.trim().is_empty());
     let text = text.ok_or_else(unknown)?;
-    let (data, lamports, address) = match serde_json::from_str(&text) {
-        Ok(json @ Value::Object(_)) => from_json(&json)?,
-        _ => (decode(text.trim().trim_matches('"'), "base64")?, None, None),
-    };
-    let nonce = NonceAccount::parse(&data).map_err(|why| Fail::new(Exit::CheckFailed, why))?;
-    Ok(Account { nonce, lamports, address })
+    if let Ok(json @ Value::Object(_)) = serde_json::from_str(&text) {
+        return from_json(&json);
+    }
+    let nonce = decode(text.trim().trim_matches('"'), "base64")?;
+    Ok(Account { nonce, lamports: None, address: None })
 }
 
-type Parts = (Vec<u8>, Option<u64>, Option<Address>);
-
-fn from_json(json: &Value) -> Result<Parts, Fail> {
+fn from_json(json: &Value) -> Result<Account, Fail> {
     // The output of `solana account`, a full getAccountInfo response, its result, or a bare
     // account.
     let places = ["/account", "/result/value", "/value", ""];
@@ -74,7 +71,7 @@ fn from_json(json: &Value) -> Result<Parts, Fail> {
     }
 
     let data = account.get("data").ok_or_else(unknown)?;
-    let data = match (data, data.get(0), data.get(1)) {
+    let nonce = match (data, data.get(0), data.get(1)) {
         (Value::String(text), ..) => decode(text, "base58")?,
         (_, Some(Value::String(text)), Some(Value::String(encoding))) => decode(text, encoding)?,
         _ => {
@@ -83,20 +80,21 @@ fn from_json(json: &Value) -> Result<Parts, Fail> {
     };
 
     let address = json.get("pubkey").and_then(Value::as_str);
-    Ok((
-        data,
-        account.get("lamports").and_then(Value::as_u64),
-        address.and_then(|text| Address::parse(text).ok()),
-    ))
+    Ok(Account {
+        nonce,
+        lamports: account.get("lamports").and_then(Value::as_u64),
+        address: address.and_then(|text| Address::parse(text).ok()),
+    })
 }
 
-fn decode(text: &str, encoding: &str) -> Result<Vec<u8>, Fail> {
+fn decode(text: &str, encoding: &str) -> Result<NonceAccount, Fail> {
     let bytes = match encoding {
         "base64" => BASE64_STANDARD.decode(text).ok(),
         "base58" => bs58::decode(text).into_vec().ok(),
         _ => None,
     };
-    bytes.ok_or_else(|| unknown().hint("request the data in base64"))
+    let bytes = bytes.ok_or_else(|| unknown().hint("request the data in base64"))?;
+    NonceAccount::parse(&bytes).map_err(|why| Fail::new(Exit::CheckFailed, why))
 }
 
 #[cfg(test)]

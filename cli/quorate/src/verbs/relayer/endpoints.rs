@@ -39,6 +39,7 @@ impl Endpoint {
             None => url.to_owned(),
         });
         let text = text.trim();
+
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let authority = rest.split(['/', '?']).next().unwrap_or_default();
         let user = authority.rsplit_once('@').map(|(user, _)| user);
@@ -71,7 +72,7 @@ fn basic_auth(encoded: &str) -> Result<Zeroizing<String>, String> {
         pair.push_str(rest);
     }
     let is_printable = pair.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
-    (is_printable && pair.contains(':')).then_some(pair).ok_or_else(|| invalid.to_owned())
+    if is_printable && pair.contains(':') { Ok(pair) } else { Err(invalid.to_owned()) }
 }
 
 /// Validated endpoints, in the order of the command line.
@@ -123,7 +124,10 @@ impl Endpoints {
         for chain in self.chains() {
             let table = chain.to_string().replace(':', "-");
             text.push_str(&format!("\n[chain.{table}]\nid = \"{chain}\"\n"));
-            text.extend(start_block.map(|block| format!("start_block = {block}\n")));
+            if let Some(block) = start_block {
+                text.push_str(&format!("start_block = {block}\n"));
+            }
+
             for (number, endpoint) in (1_u32..).zip(self.of(chain)) {
                 let name = format!("{table}-{number}");
                 let secret = |key: &str, ending: &str, value: &str| {

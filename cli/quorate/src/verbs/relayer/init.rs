@@ -86,20 +86,22 @@ pub(in crate::verbs) fn create_relayer(
 /// Refuses a flag that the role would ignore, and the lack of one that it needs.
 fn check_flags(args: &RelayerInitArgs) -> Result<(), Fail> {
     use ServiceRole::{Observer, Relayer, Sweeper, Watcher};
-    let flags: [(&str, bool, &[ServiceRole], bool); 10] = [
-        ("--endpoint", !args.endpoints.is_empty(), &[Relayer, Observer, Watcher], true),
-        ("--journal", args.journal.is_some(), &[Relayer, Watcher], false),
-        ("--start-block", args.start_block.is_some(), &[Watcher], false),
-        ("--lookahead", args.lookahead.is_some(), &[Watcher], false),
-        ("--freeze", args.freeze, &[Watcher], false),
-        ("--webhook", args.webhook.is_some(), &[Watcher], false),
-        ("--over", !args.thresholds.is_empty(), &[Sweeper], args.ceilings.is_empty()),
-        ("--ceiling", !args.ceilings.is_empty(), &[Sweeper], false),
-        ("--every", args.every.is_some(), &[Sweeper], false),
-        ("--wallet", !args.wallets.is_empty(), &[Sweeper], false),
+    // Each flag, whether it is given, and the roles that take it.
+    let flags: [(&str, bool, &[ServiceRole]); 10] = [
+        ("--endpoint", !args.endpoints.is_empty(), &[Relayer, Observer, Watcher]),
+        ("--journal", args.journal.is_some(), &[Relayer, Watcher]),
+        ("--start-block", args.start_block.is_some(), &[Watcher]),
+        ("--lookahead", args.lookahead.is_some(), &[Watcher]),
+        ("--freeze", args.freeze, &[Watcher]),
+        ("--webhook", args.webhook.is_some(), &[Watcher]),
+        ("--over", !args.thresholds.is_empty(), &[Sweeper]),
+        ("--ceiling", !args.ceilings.is_empty(), &[Sweeper]),
+        ("--every", args.every.is_some(), &[Sweeper]),
+        ("--wallet", !args.wallets.is_empty(), &[Sweeper]),
     ];
 
-    for (flag, is_given, roles, is_required) in flags {
+    for (flag, is_given, roles) in flags {
+        let is_required = flag == "--endpoint" || (flag == "--over" && args.ceilings.is_empty());
         let problem = match (is_given, roles.contains(&args.role)) {
             (true, false) => "takes no",
             (false, true) if is_required => "needs",
@@ -186,7 +188,9 @@ impl<'a> NewService<'a> {
 
     /// Writes the signing keys, the configuration and the fragment.
     fn write(&self, dir: &Path, cluster_id: &ClusterId) -> Result<ServiceDir, Fail> {
-        let (args, id, role) = (self.args, &self.id, self.args.role);
+        let args = self.args;
+        let id = &self.id;
+        let role = self.args.role;
         let new_key = |id: &MachineId, file: &str| {
             let key = init::new_key(&dir.join(file))?.verifying_key().to_bytes();
             Ok::<_, Fail>(ServiceKey { id: id.clone(), key })
@@ -239,7 +243,8 @@ impl<'a> NewService<'a> {
         // Private, because a webhook's URL may hold a token.
         people::write_secret(&dir.join(role.config_file()), config.as_bytes())?;
 
-        let (cluster_id, chains) = (cluster_id.clone(), self.endpoints.chains());
+        let cluster_id = cluster_id.clone();
+        let chains = self.endpoints.chains();
         let fragment = PolicyFragment { cluster_id, role, service, chains, top_up };
         // Last, because `cluster run` takes it as the sign of a complete directory.
         fragment.write(&dir.join(PolicyFragment::FILE))?;
@@ -251,8 +256,10 @@ impl ServiceDir {
     /// Describes the directory and the next steps. `request` is null if there is a certificate.
     fn reply(&self, request: &Value, warnings: &[String]) -> Reply {
         let Self { dir, fragment, webhook_key } = self;
-        let (role, id) = (fragment.role, &fragment.service.id);
-        let (config, file) = (dir.join(role.config_file()), dir.join(PolicyFragment::FILE));
+        let role = fragment.role;
+        let id = &fragment.service.id;
+        let config = dir.join(role.config_file());
+        let file = dir.join(PolicyFragment::FILE);
 
         let mut lines = vec![format!(
             "created {} {id} in {}; that directory is secret and must stay on this machine",
@@ -260,7 +267,7 @@ impl ServiceDir {
             dir.display()
         )];
         lines.extend(
-            fragment.keys().map(|it| format!("check code   {} for {}", it.check_code(), it.id)),
+            fragment.keys().map(|key| format!("check code   {} for {}", key.check_code(), key.id)),
         );
         if role == ServiceRole::Watcher {
             lines.push(format!(
@@ -301,8 +308,8 @@ impl ServiceDir {
             shell_word(&config)
         ));
 
-        let keys = fragment.keys().map(|it| {
-            json!({"id": it.id.as_str(), "public_key": hex::encode(it.key), "check_code": it.check_code()})
+        let keys = fragment.keys().map(|key| {
+            json!({"id": key.id.as_str(), "public_key": hex::encode(key.key), "check_code": key.check_code()})
         });
         let json = json!({
             "role": role.as_str(), "name": id.as_str(), "dir": dir.to_string_lossy(),

@@ -165,8 +165,7 @@ pub(super) async fn run(output: Output, args: &RunArgs) -> Result<Reply, Fail> {
     let line = config.command_line(&args.config, config.service_flags())?;
     let sweeping = verbs::start(line, None, output);
 
-    let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT);
-    let stop = stop?;
+    let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT)?;
     let _supervision = Supervision::begin();
     systemd::ready(|| async { true });
 

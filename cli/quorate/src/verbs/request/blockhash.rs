@@ -6,12 +6,12 @@ use quorate_client::{Client, RequestId, Status, late::Completion};
 use quorate_policy::initiator::InitiatorKey;
 use tokio::{process::Command, time::timeout};
 
-use super::{Reply, address, failed, parse_id, released};
+use super::{Reply, failed, missing, parse_id, prepare::address, report::released};
 use crate::{
     args::{BlockhashArgs, InitiatorArgs},
     context::Context,
     device_key,
-    fail::{Exit, Fail},
+    fail::Fail,
     output::Progress,
 };
 
@@ -21,6 +21,18 @@ const PROGRAM_TIMEOUT: Duration = Duration::from_secs(15);
 const SIGNING_SECONDS: u64 = 60;
 /// The number of characters of the program's standard error that are reported.
 const MAX_STDERR_CHARS: usize = 200;
+
+/// The program that prints a blockhash, and the initiator that signs it.
+pub(super) struct LateBlockhash<'a> {
+    program: &'a Path,
+    initiator: &'a InitiatorArgs,
+}
+
+impl<'a> LateBlockhash<'a> {
+    pub(super) fn of(program: Option<&'a Path>, initiator: &'a InitiatorArgs) -> Option<Self> {
+        Some(Self { program: program?, initiator })
+    }
+}
 
 /// `quorate request blockhash`.
 pub(super) async fn put(context: &Context, args: &BlockhashArgs) -> Result<Reply, Fail> {
@@ -33,19 +45,19 @@ pub(super) async fn put(context: &Context, args: &BlockhashArgs) -> Result<Reply
     super::wait(context, &client, id, SIGNING_SECONDS, None).await
 }
 
-/// Waits for a request to finish, and supplies a blockhash from `program` once nothing else is
+/// Waits for a request to finish, and supplies a blockhash from the program once nothing else is
 /// missing.
 pub(super) async fn wait(
     context: &Context,
     client: &Client,
     id: RequestId,
     seconds: u64,
-    (program, who): (&Path, &InitiatorArgs),
+    late: LateBlockhash<'_>,
 ) -> Result<Reply, Fail> {
-    let (initiator, key) = initiator(context, who)?;
+    let (initiator, key) = initiator(context, late.initiator)?;
     let progress = Progress::spinner(context.output, "waiting");
     let on_status = |status: &Status| progress.message(&super::progress_line(status));
-    let completion = Completion { initiator, key: &*key, recent: || recent(program) };
+    let completion = Completion { initiator, key: &*key, recent: || recent(late.program) };
     let patience = Duration::from_secs(seconds);
     let end = client
         .wait_completing(id, patience, on_status, completion)
@@ -59,11 +71,8 @@ fn initiator<'a>(
     context: &Context,
     args: &'a InitiatorArgs,
 ) -> Result<(&'a str, Box<dyn InitiatorKey>), Fail> {
-    let missing = |what: &str| Fail::new(Exit::Usage, format_args!("{what} is missing"));
-    let name = args.initiator.as_deref();
-    let name = name.ok_or_else(|| missing("--initiator"))?;
-    let seed = args.initiator_key.as_deref();
-    let seed = seed.ok_or_else(|| missing("--initiator-key"))?;
+    let name = args.initiator.as_deref().ok_or_else(|| missing("--initiator"))?;
+    let seed = args.initiator_key.as_deref().ok_or_else(|| missing("--initiator-key"))?;
     context.announce_signer();
     Ok((name, device_key::initiator(seed)?))
 }

@@ -6,7 +6,7 @@ use quorate_node_cli::clock::now_ms;
 use quorate_policy::time::{Period, instant::parse_instant, parse_utc};
 use serde_json::json;
 
-use super::object;
+use super::report::object;
 use crate::{args::RequestListArgs, context::Context, fail::Fail, output::Reply};
 
 /// The maximum number of requests in one reply, which is held in memory until it is printed.
@@ -19,7 +19,8 @@ const ALL: u32 = 20_000;
 pub(super) async fn run(context: &Context, args: &RequestListArgs) -> Result<Reply, Fail> {
     let mut query = query(args, now_ms()?)?;
     let client = context.connect("client").await?;
-    let (mut human, mut objects) = (String::new(), Vec::new());
+    let mut human = String::new();
+    let mut objects = Vec::new();
     while query.limit > 0 {
         let page = client.list_page(&query).await?;
         for status in &page.requests {
@@ -32,6 +33,7 @@ pub(super) async fn run(context: &Context, args: &RequestListArgs) -> Result<Rep
             break;
         }
     }
+
     if objects.is_empty() {
         human.push_str("no matching requests");
     }
@@ -68,6 +70,7 @@ fn query(args: &RequestListArgs, now_ms: u64) -> Result<Query, Fail> {
     let page = hex::decode(page).map_err(|_| {
         Fail::invalid("invalid --page token").hint("copy it from the end of the previous list")
     })?;
+
     let mut query = Query::default();
     query.state = args.state.clone().unwrap_or_default();
     query.wallet = args.wallet.clone().unwrap_or_default();

@@ -48,7 +48,8 @@ pub(super) fn opaque(
     bytes: &[u8],
 ) -> Option<Vec<u8>> {
     let raw = wallet.opaque_message(bytes).ok()?;
-    let (path, length) = (path.display(), bytes.len());
+    let path = path.display();
+    let length = bytes.len();
     context
         .output
         .note(&format!("{path}: read as an opaque message of exactly its {length} bytes"));

@@ -7,7 +7,13 @@ use ssh_key::{
     Algorithm, HashAlg, LineEnding, PublicKey, Signature, SshSig, public::Ed25519PublicKey,
 };
 
-use super::{failed, object, prepared, progress_line, shown, submit::submit_or_find};
+use super::{
+    failed,
+    prepare::prepare,
+    progress_line,
+    report::{object, unsigned},
+    submit::submit_or_find,
+};
 use crate::{
     args::{SubmitArgs, opaque::SignFileArgs},
     bounded,
@@ -43,7 +49,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &SignFileArgs) -> Res
         valid_for: args.valid_for,
         ..SubmitArgs::default()
     };
-    let request = prepared(context, &client, &request).await?;
+    let request = prepare(context, &client, &request).await?;
     let status = submit_or_find(context, &client, &request).await?;
 
     let id = status.id;
@@ -55,8 +61,8 @@ pub(in crate::verbs) async fn run(context: &Context, args: &SignFileArgs) -> Res
             client.wait_with(id, Duration::from_secs(seconds), on_status).await
         }
         None if status.state == State::Released => client.accept(status).await,
-        None if status.state.has_ended() => return Ok(shown(&status)),
-        None => return Ok(shown(&status).line(RESUME)),
+        None if status.state.has_ended() => return Ok(unsigned(&status)),
+        None => return Ok(unsigned(&status).line(RESUME)),
     };
     let end = end.map_err(|error| failed(id, error))?;
 
@@ -96,7 +102,9 @@ fn write(out: &Path, signature: &str) -> Result<(), Fail> {
     if out.symlink_metadata().is_err() {
         return disk::replace(out, signature.as_bytes());
     }
-    if out.is_file() && bounded::read_text(out, bounded::KEY_FILE).is_ok_and(|it| it == signature) {
+    if out.is_file()
+        && bounded::read_text(out, bounded::KEY_FILE).is_ok_and(|text| text == signature)
+    {
         return Ok(());
     }
     Err(Fail::new(Exit::Conflict, format_args!("{} exists, with other contents", out.display()))

@@ -5,20 +5,25 @@ use std::path::Path;
 use quorate_client::{Client, Error, Prepared, RequestId, Status};
 use quorate_policy::{chain::families, intent::SignedIntent};
 
-use super::{active_policy, current, described, failed, parse_id, prepared, wait};
+use super::{
+    LateBlockhash, active_policy, current, failed, parse_id, prepare::prepare, report::describe,
+    wait,
+};
 use crate::{args::SubmitArgs, bounded, context::Context, disk, fail::Fail, output::Reply};
 
 /// `quorate request submit`. Repeating the command follows the request of the first run.
 pub(in crate::verbs) async fn run(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
-    let mut prepared = prepared(context, &client, args).await?;
+    let mut prepared = prepare(context, &client, args).await?;
     let replaced = checked_replacement(context, &client, &prepared, args).await?;
     if let Some(path) = &args.save {
         prepared = saved(context, path, prepared)?;
     }
     let end = send(context, &client, &prepared, replaced, args).await;
     end.map_err(|mut fail| {
-        if let Some(id) = replaced.filter(|id| !fail.message.contains(&id.to_string())) {
+        if let Some(id) = replaced
+            && !fail.message.contains(&id.to_string())
+        {
             fail.message.push_str(&format!(
                 "; it replaces request {id}, which may be signed and can still be confirmed"
             ));
@@ -34,32 +39,35 @@ async fn checked_replacement(
     prepared: &Prepared,
     args: &SubmitArgs,
 ) -> Result<Option<RequestId>, Fail> {
-    let replaced = args.replace.as_deref().map(parse_id).transpose()?;
-    if let Some(id) = replaced {
-        client.check_replacement(prepared, id).await?;
-        // The warning is advice, so it is skipped if the coordinator does not answer.
-        let earlier =
-            client.status(id).await.map(|status| status.signed_intent).unwrap_or_default();
-        if id != prepared.id()
-            && let (Ok(old), Ok(new)) =
-                (SignedIntent::decode(&earlier), SignedIntent::decode(prepared.as_bytes()))
-            && families()
-                .any(|it| it.is_underpriced_replacement(&old.intent().raw_tx, &new.intent().raw_tx))
-        {
-            context.output.must_see(&format!(
-                "warning: transaction pools that hold request {id} will reject this replacement as underpriced; raise both the maximum fee and the priority fee by at least 10%"
-            ));
-        }
+    let Some(id) = args.replace.as_deref().map(parse_id).transpose()? else { return Ok(None) };
+    client.check_replacement(prepared, id).await?;
+
+    // The warning is advice, so it is skipped if the coordinator does not answer.
+    if let Ok(earlier) = client.status(id).await
+        && id != prepared.id()
+        && is_underpriced(&earlier, prepared)
+    {
+        context.output.must_see(&format!(
+        "warning: transaction pools that hold request {id} will reject this replacement as underpriced; raise both the maximum fee and the priority fee by at least 10%"
+    ));
     }
-    Ok(replaced)
+    Ok(Some(id))
+}
+
+fn is_underpriced(earlier: &Status, replacement: &Prepared) -> bool {
+    let Ok(old) = SignedIntent::decode(&earlier.signed_intent) else { return false };
+    let Ok(new) = SignedIntent::decode(replacement.as_bytes()) else { return false };
+    families()
+        .any(|family| family.is_underpriced_replacement(&old.intent().raw_tx, &new.intent().raw_tx))
 }
 
 /// Saves the intent, or returns the one that an earlier run saved there for the same payment.
 fn saved(context: &Context, path: &Path, prepared: Prepared) -> Result<Prepared, Fail> {
-    let bytes =
-        path.is_file().then(|| bounded::read(path, bounded::TRANSACTION_FILE).ok()).flatten();
-    let earlier = bytes.and_then(|bytes| Prepared::from_bytes(&bytes).ok());
-    if let Some(earlier) = earlier.filter(|earlier| earlier.is_same_payment(&prepared)) {
+    if path.is_file()
+        && let Ok(bytes) = bounded::read(path, bounded::TRANSACTION_FILE)
+        && let Ok(earlier) = Prepared::from_bytes(&bytes)
+        && earlier.is_same_payment(&prepared)
+    {
         let note = format!("{}: sending the saved intent again", path.display());
         context.output.note(&note);
         return Ok(earlier);
@@ -101,8 +109,7 @@ async fn send(
     let id = status.id;
 
     if let Some(seconds) = args.wait {
-        let late = args.late.blockhash_from.as_deref();
-        let late = late.map(|program| (program, &args.initiator));
+        let late = LateBlockhash::of(args.late.blockhash_from.as_deref(), &args.initiator);
         return wait(context, client, id, seconds, late).await;
     }
 
@@ -116,8 +123,8 @@ async fn send(
 /// `quorate request explain`.
 pub(super) async fn explain(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
-    let prepared = prepared(context, &client, args).await?;
+    let prepared = prepare(context, &client, args).await?;
     checked_replacement(context, &client, &prepared, args).await?;
     let status = client.explain(&prepared).await?;
-    Ok(described(active_policy(&client).await.ok().as_ref(), &status))
+    Ok(describe(active_policy(&client).await.ok().as_ref(), &status))
 }

@@ -28,11 +28,12 @@ pub(super) async fn run(context: &Context, wallet: &str) -> Result<Reply, Fail> 
     let balances = client.balances(wallet).await?;
     let totals = wallet_totals(&client, wallet).await?;
 
-    let lines = balances.iter().map(|it| {
-        let (amount, at) = (&it.amount_text, format_utc(it.reported_ms));
+    let lines = balances.iter().map(|balance| {
+        let amount = &balance.amount_text;
+        let at = format_utc(balance.reported_ms);
         printable(&format!(
             "{:<16} {amount:>28}  reported by {} at {at}, block {}",
-            it.wallet, it.reported_by, it.block
+            balance.wallet, balance.reported_by, balance.block
         ))
     });
     let mut lines = Vec::from_iter(lines);
@@ -43,25 +44,25 @@ pub(super) async fn run(context: &Context, wallet: &str) -> Result<Reply, Fail> 
     if !totals.is_empty() {
         lines.push("\nTotals with deposit addresses, according to the books:".to_owned());
     }
-    lines.extend(totals.iter().map(|it| {
+    lines.extend(totals.iter().map(|total| {
         printable(&format!(
             "{:<16} {:>28}  of which {} at deposit addresses, block {}",
-            it.wallet, it.amount_text, it.at_deposit_addresses_text, it.block
+            total.wallet, total.amount_text, total.at_deposit_addresses_text, total.block
         ))
     }));
 
-    let balances = balances.iter().map(|it| {
+    let balances = balances.iter().map(|balance| {
         json!({
-            "wallet": it.wallet, "asset": it.asset, "amount": it.amount, "amount_text": it.amount_text,
-            "block": it.block, "reported_by": it.reported_by, "reported_ms": it.reported_ms,
+            "wallet": balance.wallet, "asset": balance.asset, "amount": balance.amount, "amount_text": balance.amount_text,
+            "block": balance.block, "reported_by": balance.reported_by, "reported_ms": balance.reported_ms,
         })
     });
-    let totals = totals.iter().map(|it| {
+    let totals = totals.iter().map(|total| {
         json!({
-            "wallet": it.wallet, "asset": it.asset, "amount": it.amount, "amount_text": it.amount_text,
-            "at_deposit_addresses": it.at_deposit_addresses,
-            "at_deposit_addresses_text": it.at_deposit_addresses_text, "held": it.held,
-            "block": it.block, "reconciled_ms": Some(it.reconciled_ms).filter(|ms| *ms > 0),
+            "wallet": total.wallet, "asset": total.asset, "amount": total.amount, "amount_text": total.amount_text,
+            "at_deposit_addresses": total.at_deposit_addresses,
+            "at_deposit_addresses_text": total.at_deposit_addresses_text, "held": total.held,
+            "block": total.block, "reconciled_ms": Some(total.reconciled_ms).filter(|ms| *ms > 0),
         })
     });
     let json = json!({"balances": Vec::from_iter(balances), "totals": Vec::from_iter(totals)});

@@ -35,7 +35,8 @@ pub(super) async fn evaluate(
     rows: &[PayoutRow],
 ) -> Result<BTreeMap<usize, Outcome>, Fail> {
     let payouts = Vec::from_iter(rows.iter().filter(|row| row.is_unsent()).map(|row| &row.payout));
-    let restrictions = client.restrictions().await?.into_iter().map(|it| it.restriction).collect();
+    let restrictions =
+        client.restrictions().await?.into_iter().map(|entry| entry.restriction).collect();
     let entries = list_entries(client, policy, &payouts).await?;
     let wallets = client.reported_wallets().await?;
 
@@ -83,7 +84,7 @@ async fn list_entries(
     let query = v1::AddressQuery { states, ..Default::default() };
     let (listed, _) = address::list::fetch(client, query, None).await?;
 
-    let recipients = BTreeSet::from_iter(payouts.iter().map(|it| &it.payment.recipient));
+    let recipients = BTreeSet::from_iter(payouts.iter().map(|payout| &payout.payment.recipient));
     let relevant = listed.iter().filter(|entry| recipients.contains(&entry.address));
     relevant.map(read_entry).collect::<Option<_>>().ok_or_else(|| {
         Fail::new(Exit::Security, "the coordinator lists an invalid address book entry")

@@ -25,7 +25,7 @@ use super::{
     results::{self, PayoutRow},
 };
 use crate::{
-    args::transfer::TransferImportArgs,
+    args::transfer::{TargetState, TransferImportArgs},
     bounded,
     context::Context,
     fail::{Exit, Fail},
@@ -52,6 +52,13 @@ const RECENT_TRANSFERS: u32 = 20_000;
 /// The most transfers of one row. Each follows one that is void or failed.
 const MAX_TRANSFERS_PER_ROW: u8 = 9;
 
+/// What to do with a row whose transfers are all closed and unpaid.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfUnpaid {
+    Keep,
+    Resend,
+}
+
 pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<Reply, Fail> {
     let bytes = bounded::read_or_stdin(&args.file, PAYOUT_FILE)?;
     let initiator = args.options.initiator.initiator.as_deref().ok_or_else(no_initiator)?;
@@ -69,8 +76,9 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
 
     let mut rows = Vec::from_iter(file.payouts.into_iter().map(PayoutRow::new));
     let length = u64::try_from(rows.len()).unwrap_or(u64::MAX);
-    let (bar, resends) = (|text| Progress::bar(context.output, length, text), args.resend_unpaid);
-    let find = |row| find_transfer(client.clone(), row, resends);
+    let bar = |text| Progress::bar(context.output, length, text);
+    let if_unpaid = if args.resend_unpaid { IfUnpaid::Resend } else { IfUnpaid::Keep };
+    let find = |row| find_transfer(client.clone(), row, if_unpaid);
     for_each_row(&mut rows, bar("checking"), find).await?;
     refuse_conflicts(&rows)?;
     if !args.allow_repeats && rows.iter().any(PayoutRow::is_unsent) {
@@ -79,6 +87,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         let (recent, _) = retrying(|| read_pages(&client, query.clone())).await?;
         refuse_repeats(&rows, args.batch.as_deref(), &recent, now_ms()?)?;
     }
+
     let totals = results::totals(&policy, &rows);
     let warnings = Box::pin(check_recipients(&client, &policy, &rows)).await?;
     let annotate = |reply: Reply| {
@@ -89,16 +98,19 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         warnings.show(context.output);
         return Ok(annotate(results::preview(&policy, &totals, &rows, &outcomes)));
     }
+
     totals.lines().iter().for_each(|line| context.output.must_see(line));
     warnings.show(context.output);
     let save = |rows: &[PayoutRow]| match &args.out {
         Some(path) => results::save(path, &policy, rows),
         None => Ok(()),
     };
+
     let mut outcome = Ok(());
-    if rows.iter().any(|row| row.is_unsent() || relearnt(row).is_some()) {
+    if rows.iter().any(|row| row.is_unsent() || awaiting_repetition(row).is_some()) {
         confirm(context, args).await?;
-        let key: Arc<dyn InitiatorKey> = open_initiator(context, &args.options.initiator)?.1.into();
+        let (_, key) = open_initiator(context, &args.options.initiator)?;
+        let key: Arc<dyn InitiatorKey> = key.into();
         // An unusable results file must stop the payout before it starts.
         save(&rows)?;
         let submit = |row| submit(client.clone(), Arc::clone(&key), row);
@@ -106,31 +118,27 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     }
     if outcome.is_ok() && args.options.wait > 0 {
         save(&rows)?;
-        let (started, patience) = (Instant::now(), Duration::from_secs(args.options.wait));
-        let target = args.options.until;
-        let wait = |mut row: PayoutRow| {
-            let client = client.clone();
-            async move {
-                if let Some(status) = row.status.as_mut().filter(|it| !is_done(it, target)) {
-                    let (id, left) = (status.id, || patience.saturating_sub(started.elapsed()));
-                    let watch = || client.watch_transfer(id, left(), move |it| is_done(it, target));
-                    *status = retrying(watch).await?;
-                    return find_resend(client, row).await;
-                }
-                Ok(row)
-            }
-        };
+        let started = Instant::now();
+        let patience = Duration::from_secs(args.options.wait);
+        let wait = |row| wait(client.clone(), row, args.options.until, started, patience);
         outcome = for_each_row(&mut rows, bar("waiting"), wait).await;
     }
+
     save(&rows)?;
-    outcome.map_err(|fail| {
-        let sent = rows.iter().filter(|row| !row.is_unsent()).count();
-        let message =
-            format!("{}; at least {sent} of {} rows have a transfer", fail.message, rows.len());
-        let hint = fail.hint.filter(|_| fail.exit != Exit::Unavailable);
-        Fail::new(fail.exit, message).hint(hint.as_deref().unwrap_or(REPEAT_HINT))
-    })?;
+    outcome.map_err(|fail| stopped_midway(fail, &rows))?;
     Ok(annotate(results::reply(&totals, &rows, args.options.until)))
+}
+
+/// Adds to a failure how many rows may already be paid.
+fn stopped_midway(fail: Fail, rows: &[PayoutRow]) -> Fail {
+    let sent = rows.iter().filter(|row| !row.is_unsent()).count();
+    let message =
+        format!("{}; at least {sent} of {} rows have a transfer", fail.message, rows.len());
+    let hint = match fail.hint {
+        Some(hint) if fail.exit != Exit::Unavailable => hint,
+        _ => REPEAT_HINT.to_owned(),
+    };
+    Fail::new(fail.exit, message).hint(hint)
 }
 
 /// Finds the warnings about the rows that this run would send.
@@ -156,11 +164,14 @@ async fn for_each_row<F>(
 where
     F: Future<Output = Result<PayoutRow, Error>> + Send + 'static,
 {
-    let (mut running, mut indices, mut outcome) = (JoinSet::new(), 0..rows.len(), Ok(()));
+    let mut running = JoinSet::new();
+    let mut indices = 0..rows.len();
+    let mut outcome = Ok(());
     loop {
         while outcome.is_ok()
             && running.len() < CONCURRENCY
-            && let Some((index, row)) = indices.next().and_then(|at| Some((at, rows.get(at)?)))
+            && let Some(index) = indices.next()
+            && let Some(row) = rows.get(index)
         {
             let work = work(row.clone());
             running.spawn(async move { (index, work.await) });
@@ -209,7 +220,7 @@ where
 async fn find_transfer(
     client: Client,
     mut row: PayoutRow,
-    resends: bool,
+    if_unpaid: IfUnpaid,
 ) -> Result<PayoutRow, Error> {
     let mut unverified = None;
     for number in 1..=MAX_TRANSFERS_PER_ROW {
@@ -217,8 +228,9 @@ async fn find_transfer(
         let initiator = &row.payout.transfer.initiator;
         let status = match retrying(|| client.transfer_by_key(initiator, &key)).await {
             Err(Error::Fix(Fix::Unknown { .. })) => {
-                if resends && unverified.is_none() {
-                    (row.status, row.number) = (None, number);
+                if if_unpaid == IfUnpaid::Resend && unverified.is_none() {
+                    row.status = None;
+                    row.number = number;
                 }
                 break;
             }
@@ -245,7 +257,7 @@ async fn find_resend(client: Client, row: PayoutRow) -> Result<PayoutRow, Error>
         return Ok(row);
     }
 
-    let row = find_transfer(client, row, false).await?;
+    let row = find_transfer(client, row, IfUnpaid::Keep).await?;
     if let Some(resend) = row.conflicting_transfer() {
         let id = resend.id;
         let message = format!("the row was resent with other details, as transfer {id}");
@@ -255,7 +267,7 @@ async fn find_resend(client: Client, row: PayoutRow) -> Result<PayoutRow, Error>
 }
 
 /// Returns a row's transfer if a restored coordinator waits for its repetition.
-fn relearnt(row: &PayoutRow) -> Option<&TransferStatus> {
+fn awaiting_repetition(row: &PayoutRow) -> Option<&TransferStatus> {
     row.status.as_ref().filter(|status| status.awaits_repetition())
 }
 
@@ -264,7 +276,7 @@ async fn submit(
     key: Arc<dyn InitiatorKey>,
     mut row: PayoutRow,
 ) -> Result<PayoutRow, Error> {
-    if let Some(status) = relearnt(&row) {
+    if let Some(status) = awaiting_repetition(&row) {
         let original = Prepared::from_bytes(&status.signed_intent)?;
         row.status = Some(retrying(|| client.submit_transfer(&original)).await?);
         return find_resend(client, row).await;
@@ -276,6 +288,26 @@ async fn submit(
         return find_resend(client, row).await;
     }
     Ok(row)
+}
+
+/// Waits until a row's transfer reaches `target`. All rows share the time from `started`.
+async fn wait(
+    client: Client,
+    mut row: PayoutRow,
+    target: TargetState,
+    started: Instant,
+    patience: Duration,
+) -> Result<PayoutRow, Error> {
+    let id = match &row.status {
+        Some(status) if !is_done(status, target) => status.id,
+        _ => return Ok(row),
+    };
+    let watch = || {
+        let left = patience.saturating_sub(started.elapsed());
+        client.watch_transfer(id, left, move |status| is_done(status, target))
+    };
+    row.status = Some(retrying(watch).await?);
+    find_resend(client, row).await
 }
 
 async fn confirm(context: &Context, args: &TransferImportArgs) -> Result<(), Fail> {

@@ -35,11 +35,11 @@ pub(super) fn refuse_repeats(
 ) -> Result<(), Fail> {
     let own = BTreeSet::from_iter(rows.iter().filter_map(|row| Some(row.status.as_ref()?.id)));
     // Early releases stored a transfer as void before the nodes had confirmed that.
-    let may_pay = |it: &TransferStatus| {
-        !matches!(it.state, TransferState::Void | TransferState::Failed)
-            || it.vouched_by == "coordinator"
+    let may_pay = |status: &TransferStatus| {
+        !matches!(status.state, TransferState::Void | TransferState::Failed)
+            || status.vouched_by == "coordinator"
     };
-    let others = recent.iter().filter(|it| may_pay(it) && !own.contains(&it.id));
+    let others = recent.iter().filter(|status| may_pay(status) && !own.contains(&status.id));
 
     refuse(
         "these rows equal transfers with another idempotency key or initiator",
@@ -53,7 +53,7 @@ pub(super) fn refuse_repeats(
     };
     refuse(
         "the file has new rows and lacks these transfers of its batch, so a new row may be an edited one",
-        others.filter(|it| it.idempotency_key.starts_with(&prefix)).map(describe).collect(),
+        others.filter(|status| status.idempotency_key.starts_with(&prefix)).map(describe).collect(),
         "restore those rows; only if the new rows are other payments, add --allow-repeats",
     )
 }
@@ -72,16 +72,21 @@ fn equal_payments<'a>(
         *since_ms = row.first_sent_ms.unwrap_or(u64::MAX).min(*since_ms);
         payouts.push(&row.payout);
     }
+
     let keys = rows.iter().map(|row| comparable_key(&row.payout.transfer.idempotency_key));
     let keys = BTreeSet::from_iter(keys);
-    let repeat = |status: &TransferStatus| {
-        let (since_ms, payouts) = unsent.get_mut(&Payment::of(status))?;
+    let mut repeats = Vec::new();
+    for status in others {
+        let Some((since_ms, payouts)) = unsent.get_mut(&Payment::of(status)) else { continue };
         let is_repeat = status.state != TransferState::Final
             || status.updated_ms >= *since_ms
             || keys.contains(&comparable_key(&status.idempotency_key));
-        Some(describe_row(payouts.pop_if(|_| is_repeat)?, status))
-    };
-    others.filter_map(repeat).collect()
+        // Each transfer accounts for one row.
+        if is_repeat && let Some(payout) = payouts.pop() {
+            repeats.push(describe_row(payout, status));
+        }
+    }
+    repeats
 }
 
 /// Reduces a key to what survives a spreadsheet or retyping, without a suffix such as `#2`.
@@ -92,7 +97,8 @@ fn comparable_key(key: &str) -> String {
 
 fn describe(status: &TransferStatus) -> String {
     let TransferStatus { id, state, initiator, wallet, recipient, .. } = status;
-    let (amount, at) = (printable(&status.amount_text), format_utc(status.created_ms));
+    let amount = printable(&status.amount_text);
+    let at = format_utc(status.created_ms);
     format!("transfer {id} by {initiator} at {at}, {amount} from {wallet} to {recipient}, {state}")
 }
 

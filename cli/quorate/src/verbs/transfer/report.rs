@@ -15,7 +15,7 @@ use crate::{
     verbs::{
         budgets,
         policy::change::unlisted,
-        request::{needs_object, reason_objects},
+        request::report::{needs_object, reason_objects},
     },
 };
 
@@ -80,7 +80,10 @@ pub(in crate::verbs) async fn text(
         }
         row("remedy", &reason.remedy);
     }
-    row("remedy", &policy.as_ref().and_then(|it| unlisted::advice(it, status)).unwrap_or_default());
+    row(
+        "remedy",
+        &policy.as_ref().and_then(|policy| unlisted::advice(policy, status)).unwrap_or_default(),
+    );
     for bound in bounds {
         row("budget", &budgets::sentence(bound));
     }
@@ -95,7 +98,9 @@ pub(in crate::verbs) async fn text(
     row("cancellation", &printable(status.cancellation_hash.as_deref().unwrap_or_default()));
     if status.state != TransferState::Final {
         let others = status.attempts.iter().map(|attempt| &attempt.transaction_hash);
-        others.filter(|other| *other != hash).for_each(|other| row("also signed", other));
+        for other in others.filter(|other| *other != hash) {
+            row("also signed", other);
+        }
     }
     row("block", &status.block.map(|block| block.to_string()).unwrap_or_default());
     row("fee", &fee_text(policy.as_ref(), status));
@@ -136,17 +141,17 @@ pub(super) fn fee_text(policy: Option<&Document>, status: &TransferStatus) -> St
 pub(super) fn line(status: &TransferStatus) -> String {
     let TransferStatus { id, state, wallet, recipient, idempotency_key, .. } = status;
     let source = status.unknown_reason.as_ref().unwrap_or(&status.vouched_by);
-    let (state, amount) =
-        (format!("{state} ({})", printable(source)), printable(&status.amount_text));
+    let state = format!("{state} ({})", printable(source));
+    let amount = printable(&status.amount_text);
     format!("{id} {state:<22} {wallet:<12} {amount:>16} to {recipient} {idempotency_key}")
 }
 
 pub(in crate::verbs) fn object(status: &TransferStatus) -> Value {
     let given = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-    let attempts = status.attempts.iter().map(|it| {
+    let attempts = status.attempts.iter().map(|attempt| {
         json!({
-            "request_id": it.id.to_string(), "state": it.state.as_str(), "round": it.round,
-            "transaction_hash": given(&it.transaction_hash),
+            "request_id": attempt.id.to_string(), "state": attempt.state.as_str(), "round": attempt.round,
+            "transaction_hash": given(&attempt.transaction_hash),
         })
     });
 

@@ -59,14 +59,16 @@ impl PayoutRow {
         let Payout { payment, transfer, .. } = &self.payout;
         self.status
             .as_ref()
-            .filter(|it| Payment::of(it) != *payment || it.wallet != transfer.wallet)
+            .filter(|status| Payment::of(status) != *payment || status.wallet != transfer.wallet)
     }
 
     fn object(&self) -> Value {
         let Payout { line, transfer, payment, .. } = &self.payout;
         let mut status = self.status.clone();
-        if let Some(closed) = status.as_mut().filter(|it| it.is_closing_verified) {
-            MAY_BE_RESENT.clone_into(&mut closed.next_step);
+        if let Some(status) = &mut status
+            && status.is_closing_verified
+        {
+            MAY_BE_RESENT.clone_into(&mut status.next_step);
         }
         json!({
             "line": line, "reference": transfer.idempotency_key, "wallet": transfer.wallet,
@@ -114,15 +116,16 @@ impl Totals {
         });
         // The date exposes a batch name or references that are reused from an old payout.
         let earlier = self.earlier.iter().min().map(|first_ms| {
-            let (count, first) = (self.earlier.len(), format_utc(*first_ms));
+            let count = self.earlier.len();
+            let first = format_utc(*first_ms);
             format!("{count:>6} already sent, the first at {first}; they are not sent again")
         });
         new.chain(earlier).collect()
     }
 
     fn object(&self, rows: &[PayoutRow]) -> Value {
-        let totals = self.new.iter().map(|it| {
-            json!({"wallet": it.wallet, "asset": it.asset.to_string(), "count": it.count, "amount": it.amount.to_string()})
+        let totals = self.new.iter().map(|total| {
+            json!({"wallet": total.wallet, "asset": total.asset.to_string(), "count": total.count, "amount": total.amount.to_string()})
         });
         json!({
             "totals": Vec::from_iter(totals), "sent_earlier": self.earlier.len(),
@@ -180,24 +183,26 @@ pub(super) fn preview(
 /// Counts the rows by state, and lists those that have not reached `target`.
 pub(super) fn reply(totals: &Totals, rows: &[PayoutRow], target: TargetState) -> Reply {
     let statuses = || rows.iter().filter_map(|row| Some((row.payout.line, row.status.as_ref()?)));
-    let mut counts = BTreeMap::<_, Vec<usize>>::new();
-    for (line, status) in statuses() {
-        counts
-            .entry((status.state.as_str(), printable(&status.vouched_by)))
-            .or_default()
-            .push(line);
+    let mut counts = BTreeMap::<_, usize>::new();
+    for (_, status) in statuses() {
+        let count =
+            counts.entry((status.state.as_str(), printable(&status.vouched_by))).or_default();
+        *count = count.saturating_add(1);
     }
 
     let behind = statuses().filter(|(_, status)| exit_of(status, target) != Exit::Done);
-    let behind = behind.map(|(line, it)| {
-        format!("line {line}: {}, transfer {}: {}", it.state, it.id, printable(&detail(it)))
+    let behind = behind.map(|(line, status)| {
+        format!(
+            "line {line}: {}, transfer {}: {}",
+            status.state,
+            status.id,
+            printable(&detail(status))
+        )
     });
     let mut lines = vec![shortened(behind.collect())];
-    lines.extend(
-        counts.iter().map(|((state, by), lines)| {
-            format!("{:>6} {state}, according to the {by}", lines.len())
-        }),
-    );
+    for ((state, source), count) in counts {
+        lines.push(format!("{count:>6} {state}, according to the {source}"));
+    }
 
     let has = |exit| statuses().any(|(_, status)| exit_of(status, target) == exit);
     if has(Exit::Ended) {
@@ -234,13 +239,13 @@ pub(super) fn save(path: &Path, policy: &Document, rows: &[PayoutRow]) -> Result
     let mut text = HEADING.to_owned();
     for PayoutRow { payout: Payout { line, transfer, .. }, status, .. } in rows {
         let progress = match status {
-            Some(it) => [
-                it.state.to_string(),
-                it.vouched_by.clone(),
-                it.transaction_hash.clone(),
-                report::fee_text(Some(policy), it),
-                it.id.to_string(),
-                detail(it),
+            Some(status) => [
+                status.state.to_string(),
+                status.vouched_by.clone(),
+                status.transaction_hash.clone(),
+                report::fee_text(Some(policy), status),
+                status.id.to_string(),
+                detail(status),
             ],
             None => ["unknown", "", "", "", "", UNCONFIRMED].map(str::to_owned),
         };
