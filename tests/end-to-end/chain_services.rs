@@ -9,6 +9,7 @@ use std::{
 };
 
 use cli::people;
+use quorate_client::{Client, RequestId, TransferStatus};
 use quorate_demo::{
     demo::chain::ChainCluster,
     local::{
@@ -17,7 +18,6 @@ use quorate_demo::{
         relayer::LocalRelayer,
     },
 };
-use quorate_client::{Client, RequestId, TransferStatus};
 use quorate_policy::document::PolicyHash;
 use quorate_testkit::{edit::EditText as _, skip};
 

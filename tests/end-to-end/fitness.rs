@@ -4,7 +4,14 @@ mod addresses;
 mod pins;
 mod rules;
 
-use std::{convert::Infallible, fs, marker::PhantomData, path::Path, sync::Arc, task::{Context, Poll}};
+use std::{
+    convert::Infallible,
+    fs,
+    marker::PhantomData,
+    path::Path,
+    sync::Arc,
+    task::{Context, Poll},
+};
 
 use http_body_util::{BodyExt as _, Full};
 use parking_lot::Mutex;
@@ -12,15 +19,36 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_client::{Options, ceremony::Change};
 use quorate_core::identity::IdentityKey;
 use quorate_demo::local::{LocalCluster, free_address};
-use quorate_founding::{sample::SampleWallet, trial::TrialOptions};
-use quorate_proto::{link::backups::backup_digest, v1::{BackupReport, FitnessEvidence, FitnessQuery, NodeStatement, PolicyInfo, WalletList, fitness_client::FitnessClient, fitness_server::{Fitness, FitnessServer}, members_server::MembersServer, operator_server::OperatorServer, proposals_server::ProposalsServer, readiness_server::ReadinessServer, recovery_server::RecoveryServer}};
+use quorate_founding::sample::SampleWallet;
+use quorate_proto::{
+    link::backups::backup_digest,
+    v1::{
+        BackupReport, FitnessEvidence, FitnessQuery, NodeStatement, PolicyInfo, WalletList,
+        fitness_client::FitnessClient,
+        fitness_server::{Fitness, FitnessServer},
+        members_server::MembersServer,
+        operator_server::OperatorServer,
+        proposals_server::ProposalsServer,
+        readiness_server::ReadinessServer,
+        recovery_server::RecoveryServer,
+    },
+};
 use quorate_tls::{acceptor, dial, identity::SpkiPin};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
-use tonic::{Request, Response, Status, body::Body, codegen::{BoxFuture, Service, http}, server::NamedService, transport::Channel};
+use tonic::{
+    Request, Response, Status,
+    body::Body,
+    codegen::{BoxFuture, Service, http},
+    server::NamedService,
+    transport::Channel,
+};
 
-use crate::{verbs::{printed, run, run_ok, text_of}, world::{ClusterBuilder, PAYEE, QUORATE, WALLET, poll, reconfigure_nodes, start_cluster}};
+use crate::{
+    verbs::{printed, run, run_ok, text_of},
+    world::{ClusterBuilder, PAYEE, QUORATE, WALLET, poll, reconfigure_nodes, start_cluster},
+};
 
 /// A stopped cluster whose certificates outlast the check of 14 days.
 fn long_lived_cluster() -> (LocalCluster, TempDir) {

@@ -8,13 +8,21 @@ mod solana;
 mod stale_books;
 mod tron;
 
-use std::{ops::{Deref, DerefMut}, process::Output, time::Duration};
+use std::{
+    ops::{Deref, DerefMut},
+    process::Output,
+    time::Duration,
+};
 
 use quorate_client::{RequestId, TransferState, TransferStatus, transfer::TransferQuery};
 use quorate_founding::sample::INITIATOR;
 use serde_json::Value;
 
-use crate::{chain_services::{RelayedCluster, block_address}, verbs::{ok, quorate, run_ok}, world::ClusterBuilder};
+use crate::{
+    chain_services::{RelayedCluster, block_address},
+    verbs::{ok, quorate, run_ok},
+    world::ClusterBuilder,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
 

@@ -1,12 +1,21 @@
 //! A cluster of real processes, with one key and one wallet, for one test.
 
-use std::{fmt::Debug, fs, path::Path, time::{Duration, Instant}};
+use std::{
+    fmt::Debug,
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
 use quorate_client::{Client, Order, Prepared, Released, Status, keys::confirmed_by};
 use quorate_core::identity::ExchangeKey;
-use quorate_demo::{local::{Key, LocalCluster}, transactions::solana::transfer};
+use quorate_demo::{
+    local::{Key, LocalCluster},
+    transactions::solana::transfer,
+};
 use quorate_founding::sample::{self, SampleWallet};
+use quorate_founding::trial::TrialOptions;
 use quorate_proto::v1::NodeInfo;
 use quorate_testkit::wait::Deadline;
 

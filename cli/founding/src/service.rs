@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_coordinator::store::Postgres;
+use quorate_coordinator::store::postgres;
 use zeroize::Zeroizing;
 
 use crate::{Error, HostPort, Result, disk};
@@ -106,6 +106,6 @@ pub(crate) fn check_postgres_url(url: &str) -> Result<()> {
         )
         .hint("percent-encode such characters"));
     }
-    Postgres::check_url(url)
+    postgres::check_url(url)
         .map_err(|problem| Error::usage(format_args!("--postgres is invalid: {problem}")))
 }

@@ -7,7 +7,10 @@ use quorate_chain_common::settings::examine_endpoints;
 use quorate_node_cli::config::ConfigFile;
 use quorate_policy::chain::Chain;
 
-use crate::{args::endpoints::EndpointArgs, fail::{Exit, Fail}};
+use crate::{
+    args::endpoints::EndpointArgs,
+    fail::{Exit, Fail},
+};
 
 /// Reads the endpoints for a subcommand that may need these chains.
 pub(crate) fn open(args: &EndpointArgs, chains: &BTreeSet<Chain>) -> Result<ChainAccess, Fail> {

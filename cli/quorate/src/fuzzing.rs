@@ -6,7 +6,7 @@ mod sshsig;
 use clap::{Args, Command};
 
 pub use self::{files::*, sshsig::*};
-pub use crate::{receipt::fuzzing::*, verbs::fuzzing::*};
+pub use crate::verbs::fuzzing::*;
 
 /// Parses the words that follow a subcommand's name.
 pub(crate) fn parse_args<A: Args>(words: &[&str]) -> Result<A, clap::Error> {

@@ -10,6 +10,8 @@
 //! release. The code that runs a node and opens its store is in `quorate-node-cli`, which also
 //! builds the `quorate-node` binary. Founding and certificates are in `quorate-founding`; the demo,
 //! the local cluster and the benchmark are in `quorate-demo`.
+//! Receipts and incident bundles are in `quorate-evidence`; key
+//! recovery and other wallets' key formats are in `quorate-recover`.
 //!
 //! # Where to find a rule
 //!
@@ -20,19 +22,14 @@
 //! | completing a command line from a profile | `profile/apply.rs` |
 //! | everyday policy changes; rules from an ABI | `verbs/policy/change/`; the edits are in `quorate-policy-editors` |
 //! | showing a change before it is signed | `verbs/policy/review.rs` |
-//! | verifying signing receipts, with the shared `tests/vectors/receipts` | `receipt/` |
-//! | rebuilding a key for other wallets | `verbs/backup/recover/` |
 //! | size limits of files | `bounded.rs` |
-//! | showing a configuration without its secrets | `configuration.rs` |
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 
 pub mod args;
 mod bounded;
-mod ccss;
 mod certificate_metrics;
 mod committee;
-mod configuration;
 mod context;
 mod device_key;
 mod disk;
@@ -41,16 +38,14 @@ pub mod fail;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
-mod incident;
+mod library_errors;
 mod lifetime;
 mod node_inbox;
 mod offline;
 mod output;
-mod payload;
 mod payouts;
 pub mod people;
 mod profile;
-mod receipt;
 mod recipient;
 mod recipient_warnings;
 mod service_files;

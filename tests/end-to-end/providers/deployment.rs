@@ -1,9 +1,18 @@
 //! A cluster whose relayer and watcher reach their chain only through proxies.
 
-use std::{collections::BTreeSet, env, ops::{Deref, DerefMut}, time::Duration};
+use std::{
+    collections::BTreeSet,
+    env,
+    ops::{Deref, DerefMut},
+    time::Duration,
+};
 
 use alloy_primitives::{Address, keccak256};
-use bitcoin::{NetworkKind, bip32::{ChildNumber, Xpriv}, secp256k1::{Message, Secp256k1, SecretKey}};
+use bitcoin::{
+    NetworkKind,
+    bip32::{ChildNumber, Xpriv},
+    secp256k1::{Message, Secp256k1, SecretKey},
+};
 use cli::people;
 use ed25519_dalek::SigningKey;
 use quorate_client::{DepositAddresses, Order, PublicKey, RequestId, Transfer};
@@ -12,8 +21,13 @@ use quorate_founding::sample::INITIATOR;
 use quorate_policy::{chain::Chain, transaction::assemble};
 use serde_json::{Value, json};
 
-use crate::{chain_services::RelayedCluster, relayer::proxy::{Profile, Proxy}, watched::{LEAKED, import_leaked_key}, world::ClusterBuilder};
 use super::chain::TestChain;
+use crate::{
+    chain_services::RelayedCluster,
+    relayer::proxy::{Profile, Proxy},
+    watched::{LEAKED, import_leaked_key},
+    world::ClusterBuilder,
+};
 
 /// The longest wait for one transfer, which may be queued behind all others.
 const TIMEOUT: Duration = Duration::from_secs(1_800);

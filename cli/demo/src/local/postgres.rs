@@ -1,13 +1,17 @@
 //! A temporary PostgreSQL server for demos and tests, run from the local installation. It listens
 //! on loopback only and stops with its parent process.
 
-use std::{path::PathBuf, process::{Child, ChildStdin, Command, Stdio}, time::{Duration, Instant}};
+use std::{
+    path::PathBuf,
+    process::{Child, ChildStdin, Command, Stdio},
+    time::{Duration, Instant},
+};
 
 use quorate_coordinator::store::{Store, postgres};
 use quorate_node_cli::fail::{Exit, Fail};
 
-use crate::{DemoError, Result};
 use super::free_address;
+use crate::{DemoError, Result};
 
 /// Timeout for server startup.
 const TIMEOUT: Duration = Duration::from_secs(30);

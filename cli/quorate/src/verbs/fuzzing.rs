@@ -1,6 +1,5 @@
 //! The decoders that are private to a subcommand, for [`crate::fuzzing`].
 
 pub use super::{
-    backup::recover::fuzzing::*, nonce_account::fuzzing::*, policy::change::import_abi::fuzzing::*,
-    qr::fuzzing::*,
+    nonce_account::fuzzing::*, policy::change::import_abi::fuzzing::*, qr::fuzzing::*,
 };

@@ -2,34 +2,26 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use quorate_client::{
-    Client,
-    ceremony::{self, Change},
-};
+use quorate_client::Client;
 use quorate_node_cli::commands;
-use quorate_policy::governance::KeyOperation;
 use quorate_proto::{
     states::{KeyStatus, ShareState, Stateful as _},
-    v1::{KeyHolder, KeyInfo, NodeInfo},
+    v1::{KeyHolder, NodeInfo},
 };
 use serde_json::{Value, json};
 
-pub(super) use self::waits::Waits;
-use super::{
-    cluster::versions,
-    order, pair,
-    policy::change::node::{replace_quota_holder, retire},
-};
+use super::{cluster::versions, pair, policy::change::node::retire};
 use crate::{
-    args::{NodeCommand, NodeDrainArgs, NodeReplaceArgs},
-    committee::committee,
+    args::{NodeCommand, NodeDrainArgs, NodeStatusArgs},
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
 };
 
+pub(super) use self::waits::Waits;
 pub(crate) mod clock;
 mod records;
+mod replace;
 pub(super) mod waits;
 
 /// A certificate that expires within this many days causes a warning.
@@ -42,25 +34,7 @@ pub(crate) const WARN_DAYS: i64 = 14;
 pub(crate) async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail> {
     match command {
         NodeCommand::Run(args) => Ok(commands::run(args).await?),
-        NodeCommand::Status(args) => {
-            let client = context.connect("operator").await?;
-            let (info, mut waits) = (client.cluster_info().await?, Waits::fetch(&client).await?);
-            // A backend may read the status, but not the keys.
-            waits.add_outdated_shares(&client.keys().await.unwrap_or_default(), info.clock_ms);
-
-            let asked = |node: &&NodeInfo| args.index.is_none_or(|index| index == node.index);
-            let nodes: Vec<&NodeInfo> = info.nodes.iter().filter(asked).collect();
-            if nodes.is_empty() {
-                return Err(
-                    Fail::invalid("no such node").hint("use the node's index in the cluster file")
-                );
-            }
-
-            let human: String = nodes.iter().map(|node| line(node) + &waits.lines(node)).collect();
-            let nodes: Vec<Value> =
-                nodes.iter().map(|node| waits.add_to(object(node), node)).collect();
-            Ok(Reply::new(human, json!({"nodes": nodes})))
-        }
+        NodeCommand::Status(args) => status(context, &args).await,
         NodeCommand::Drain(args) => drain(context, &args).await,
         NodeCommand::Resume(args) => {
             let client = context.connect("operator").await?;
@@ -68,7 +42,7 @@ pub(crate) async fn run(context: &Context, command: NodeCommand) -> Result<Reply
             Ok(Reply::new(line(&node), object(&node)))
         }
         NodeCommand::Enroll(args) => super::setup::enroll::run(context, &args),
-        NodeCommand::Replace(args) => replace(context, &args.args).await,
+        NodeCommand::Replace(args) => replace::run(context, &args.args).await,
         NodeCommand::Retire(args) => Box::pin(retire(context, &args)).await,
         NodeCommand::Order { args, despite_suspension: false } => {
             records::order(context, &args).await
@@ -87,6 +61,24 @@ pub(crate) async fn run(context: &Context, command: NodeCommand) -> Result<Reply
     }
 }
 
+async fn status(context: &Context, args: &NodeStatusArgs) -> Result<Reply, Fail> {
+    let client = context.connect("operator").await?;
+    let info = client.cluster_info().await?;
+    let mut waits = Waits::fetch(&client).await?;
+    // A backend may read the status, but not the keys.
+    waits.add_outdated_shares(&client.keys().await.unwrap_or_default(), info.clock_ms);
+
+    let asked = |node: &&NodeInfo| args.index.is_none_or(|index| index == node.index);
+    let nodes: Vec<&NodeInfo> = info.nodes.iter().filter(asked).collect();
+    if nodes.is_empty() {
+        return Err(Fail::invalid("no such node").hint("use the node's index in the cluster file"));
+    }
+
+    let human: String = nodes.iter().map(|node| line(node) + &waits.lines(node)).collect();
+    let nodes: Vec<Value> = nodes.iter().map(|node| waits.add_to(object(node), node)).collect();
+    Ok(Reply::new(human, json!({"nodes": nodes})))
+}
+
 async fn drain(context: &Context, args: &NodeDrainArgs) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
     let index = args.node.index;
@@ -95,18 +87,16 @@ async fn drain(context: &Context, args: &NodeDrainArgs) -> Result<Reply, Fail> {
         .iter()
         .map(|key| format!("key {key} has too few other available nodes: it cannot sign until this one is resumed\n"))
         .collect();
+
     if args.dry_run {
         human.push_str("nothing was changed");
         let json = json!({"dry_run": true, "index": index, "stuck_keys": stuck});
         return Ok(Reply::new(human, json));
     }
+
     let node = client.drain_node(index, true).await?;
     human.push_str(&line(&node));
-    let mut json = object(&node);
-    if let Value::Object(fields) = &mut json {
-        fields.insert("stuck_keys".to_owned(), stuck.into());
-    }
-    Ok(Reply::new(human, json))
+    Ok(Reply::new(human, object(&node)).field("stuck_keys", stuck.into()))
 }
 
 /// Returns the names of the keys that cannot sign while a node is drained.
@@ -129,9 +119,9 @@ async fn stuck_without(client: &Client, index: u32) -> Result<Vec<String>, Fail>
         let members = key.holders.iter().filter(|holder| holder.member);
         // A node may not have reported a new key yet.
         let signs = |holder: &&KeyHolder| {
-            let told = holder.state.as_ref();
+            let report = holder.state.as_ref();
             let holds = |state| matches!(state, Some(ShareState::Active | ShareState::Pending));
-            ready.contains(&holder.node) && told.is_none_or(|told| holds(told.state()))
+            ready.contains(&holder.node) && report.is_none_or(|report| holds(report.state()))
         };
         let left = members.clone().filter(signs).count();
         key.is(KeyStatus::Active)
@@ -182,8 +172,8 @@ pub(crate) fn warnings(node: &NodeInfo) -> Vec<String> {
     let mut warnings =
         Vec::from_iter(versions::of_node(node).map(|problem| format!("it {problem}")));
     if let [behind @ .., next] = node.behind.as_slice() {
-        let said = format!("{}: {next}", behind.join("; "));
-        warnings.push(waits::one_line(&said));
+        let explanation = format!("{}: {next}", behind.join("; "));
+        warnings.push(waits::one_line(&explanation));
     }
 
     let Some(status) = &node.status else {
@@ -193,7 +183,7 @@ pub(crate) fn warnings(node: &NodeInfo) -> Vec<String> {
     if let Some(clock) = status.clock.as_ref().filter(|clock| !clock.fault.is_empty()) {
         warnings.push(format!(
             "it does not trust its clock: {}; correct the host's clock, or confirm it there if it is right: quorate node clock --config FILE --settle",
-            clock::words(clock)
+            clock::describe(clock)
         ));
     }
 
@@ -233,8 +223,8 @@ pub(crate) fn object(node: &NodeInfo) -> Value {
         .iter()
         .map(|key| {
             json!({
-                "name": key.name, "state": key.state, "epoch": key.sharing.as_ref().map(|s| s.epoch),
-                "attempt": key.sharing.as_ref().map(|s| s.attempt), "index": key.index,
+                "name": key.name, "state": key.state, "epoch": key.sharing.as_ref().map(|sharing| sharing.epoch),
+                "attempt": key.sharing.as_ref().map(|sharing| sharing.attempt), "index": key.index,
             })
         })
         .collect();
@@ -246,99 +236,6 @@ pub(crate) fn object(node: &NodeInfo) -> Value {
         "free_bytes": status.free_bytes, "policy_version": status.policy.as_ref().map(|policy| policy.version),
         "frozen": status.freeze.as_ref().map(|freeze| freeze.frozen), "keys": keys, "warnings": warnings(node),
     })
-}
-
-async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fail> {
-    let client: Client = context.connect("operator").await?;
-    let cluster = context.cluster_file()?;
-    let propose_holders = || Box::pin(replace_quota_holder(context, &client, args));
-
-    let mut committees: Vec<(BTreeSet<u16>, Vec<KeyInfo>)> = Vec::new();
-    for key in client.keys().await? {
-        let named = args.keys.is_empty() || args.keys.contains(&key.name);
-        if !named
-            || key.public_package.is_empty()
-            || matches!(
-                key.state(),
-                Some(KeyStatus::Retired | KeyStatus::Exported | KeyStatus::Conflict)
-            )
-        {
-            continue;
-        }
-        let held = committee(&cluster, &key)?;
-        if !held.contains(&args.old) {
-            continue;
-        }
-        match committees.iter_mut().find(|(nodes, _)| *nodes == held) {
-            Some((_, keys)) => keys.push(key),
-            None => committees.push((held, vec![key])),
-        }
-    }
-
-    let (held, keys) = match committees.as_slice() {
-        [] => {
-            // An earlier run may have ended after the reshare.
-            if args.keys.is_empty()
-                && let Some(proposal) = propose_holders().await?
-            {
-                return Ok(proposal);
-            }
-            return Err(Fail::invalid(format_args!(
-                "node {} holds none of the selected keys",
-                args.old
-            ))
-            .hint("there is nothing to replace; `quorate node status` shows which node holds which key"));
-        }
-        [one] => one,
-        _ => {
-            return Err(Fail::new(Exit::Usage, "the node's keys are held by different committees")
-                .hint("an order covers one committee: select the keys with --key"));
-        }
-    };
-
-    if held.contains(&args.new) {
-        return Err(Fail::new(
-            Exit::Usage,
-            format_args!("node {} already holds a share", args.new),
-        )
-        .hint("choose a node without one, or add one with `quorate node enroll`"));
-    }
-
-    let here: BTreeSet<u16> = client
-        .cluster_info()
-        .await?
-        .nodes
-        .iter()
-        .filter(|node| node.connected)
-        .filter_map(|node| u16::try_from(node.index).ok())
-        .collect();
-    // The outgoing node does not deal: it is lost or not trusted.
-    let dealers: BTreeSet<u16> =
-        held.iter().copied().filter(|node| *node != args.old && here.contains(node)).collect();
-
-    let mut members = held.clone();
-    members.remove(&args.old);
-    members.insert(args.new);
-    let change = Change { members, threshold: 0, dealers, fresh_pairs: true };
-    let plan = ceremony::draft(&cluster, keys, &change)?;
-    let reply = order::place(context, &client, &KeyOperation::Reshare(plan), &args.order).await?;
-
-    // The reshare is placed, so a failure here must not hide its id.
-    let (text, proposal) = match propose_holders().await {
-        Ok(None) => return Ok(reply),
-        Ok(Some(proposal)) => {
-            let proposal = proposal.into_json();
-            let next = proposal.get("next").and_then(Value::as_str);
-            let next = next.unwrap_or("quorate proposal list");
-            (format!("the new quota holders are proposed too; next: {next}"), proposal)
-        }
-        Err(fail) => {
-            let hint = fail.hint.as_deref().unwrap_or("repeat this command after the reshare");
-            let text = format!("the quota holders are unchanged: {fail}; {hint}");
-            (text, json!({"error": fail.message}))
-        }
-    };
-    Ok(reply.line(&text).field("quota_holders", proposal))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use quorate_chain_common::{
     service::RunError,
     settings::Config,
 };
+use quorate_evidence::incident::Incident;
 use quorate_node_cli::{args::RunArgs, clock::now_ms, config::ConfigFile, service};
 use quorate_policy::initiator::InitiatorKey;
 use quorate_service::systemd::Supervision;
@@ -25,7 +26,6 @@ use crate::{
     context::Context,
     device_key,
     fail::{Exit, Fail},
-    incident::Incident,
     output::{self, Reply},
 };
 
@@ -33,7 +33,12 @@ const CHECK_HINT: &str = "`quorate relayer check --config FILE` checks the confi
 /// The period before a watcher's incident from which evidence is collected: a week.
 const EVIDENCE_MS: u64 = 7 * 86_400_000;
 
-type Key = Box<dyn InitiatorKey>;
+/// A configuration with its keys opened.
+struct LoadedService {
+    config: Config,
+    key: Box<dyn InitiatorKey>,
+    top_up_key: Option<Box<dyn InitiatorKey>>,
+}
 
 /// A service that reads a relayer's configuration.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -74,7 +79,7 @@ async fn check_any(context: &Context, path: &Path) -> Result<Reply, Fail> {
 }
 
 async fn serve(kind: Service, args: &RunArgs) -> Result<Reply, Fail> {
-    let (config, key, top_up_key) = load(&args.config)?;
+    let LoadedService { config, key, top_up_key } = load(&args.config)?;
     if config.watch.is_some() && kind != Service::Watcher {
         let fail = Fail::invalid("the configuration has a [watch] table, so it is a watcher's");
         return Err(fail.hint("run `quorate watcher run`, or remove the table"));
@@ -103,14 +108,13 @@ fn revoker(config: &Config) -> Result<Option<Initiator>, Fail> {
 }
 
 fn open_incident(dir: &Path, by: &str, reason: String) -> Result<(), String> {
-    let written = now_ms().map_err(Fail::from).and_then(|now_ms| {
-        let period = (now_ms.saturating_sub(EVIDENCE_MS), now_ms);
-        Incident::new(by.to_owned(), reason, Vec::new(), period).write(dir)
-    });
-    written.map_err(|fail| fail.to_string())
+    let now_ms = now_ms().map_err(|fail| fail.message)?;
+    let since_ms = now_ms.saturating_sub(EVIDENCE_MS);
+    let incident = Incident::new(by.to_owned(), reason, Vec::new(), since_ms, now_ms);
+    incident.write(dir).map_err(|error| error.message)
 }
 
-fn load(path: &Path) -> Result<(Config, Key, Option<Key>), Fail> {
+fn load(path: &Path) -> Result<LoadedService, Fail> {
     device_key::forbid_core_files()?;
     let config = ConfigFile::trusted(path).and_then(|file| file.strict(Config::examine_text));
     let config = config.map_err(|fail| Fail::from(fail).hint("correct the file"))?;
@@ -118,7 +122,7 @@ fn load(path: &Path) -> Result<(Config, Key, Option<Key>), Fail> {
     let key = device_key::initiator(&config.key)?;
     let top_up_key = config.top_up.as_ref().map(|(_, key)| device_key::initiator(key));
     let top_up_key = top_up_key.transpose()?;
-    Ok((config, key, top_up_key))
+    Ok(LoadedService { config, key, top_up_key })
 }
 
 /// The systemd unit restarts the service after every exit code except `usage` and `invalid`.
@@ -128,7 +132,7 @@ fn failure(error: &RunError) -> Fail {
 }
 
 async fn check(path: &Path) -> Result<Reply, Fail> {
-    let (config, key, top_up_key) = load(path)?;
+    let LoadedService { config, key, top_up_key } = load(path)?;
     revoker(&config)?;
     let top_up_key = top_up_key.map(|key| key.public_key());
     let checks = check::check(&config, key.public_key(), top_up_key).await;

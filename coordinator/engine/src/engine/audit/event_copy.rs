@@ -5,7 +5,10 @@
 //! of its row, so after a crash the copy resumes exactly where the log ends.
 
 use quorate_audit::{Kind, Log, Query};
-use quorate_coordinator_store::{log, store::{EventRow, StoreError}};
+use quorate_coordinator_store::{
+    log,
+    store::{EventRow, StoreError},
+};
 
 use super::{Audit, entries::EntryBuilder};
 

@@ -1,14 +1,29 @@
 //! Submission of requests, and dry runs.
 
-use std::{sync::Arc, time::{Duration, Instant}};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::{failure::from_store, log, state::State, store::{Decision, RequestId, versions::ConflictQuery}};
-use quorate_policy::{governance::Installed, intent::SignedIntent, payload::PayloadKind, wallet_selector::wallet_id};
+use quorate_coordinator_store::{
+    failure::from_store,
+    log,
+    state::State,
+    store::{Decision, RequestId, versions::ConflictQuery},
+};
+use quorate_policy::{
+    governance::Installed, intent::SignedIntent, payload::PayloadKind, wallet_selector::wallet_id,
+};
 use quorate_proto::v1::{self, Failure};
 
-use crate::{clock, engine::conflicts, error::SubmitError, intake::{self, Intake, Stage, budgets::QueueAccess}};
 use super::{Requests, release::too_few_nodes};
+use crate::{
+    clock,
+    engine::conflicts,
+    error::SubmitError,
+    intake::{self, Intake, Stage, budgets::QueueAccess},
+};
 
 /// Builds the result of a dry run: the status that the request would have after submission.
 fn dry_run_status(
