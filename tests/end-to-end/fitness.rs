@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use prost::{Message as _, bytes::Bytes};
 use quorate_client::{Options, ceremony::Change};
 use quorate_core::identity::IdentityKey;
-use quorate_demo::local::{LocalCluster, free_address};
+use quorate_demo::local::LocalCluster;
 use quorate_founding::sample::SampleWallet;
 use quorate_proto::{
     link::backups::backup_digest,
@@ -47,17 +47,12 @@ use tonic::{
 
 use crate::{
     verbs::{printed, run, run_ok, text_of},
-    world::{ClusterBuilder, PAYEE, QUORATE, WALLET, poll, reconfigure_nodes, start_cluster},
+    world::{ClusterBuilder, PAYEE, WALLET, poll, reconfigure_nodes, start_cluster},
 };
 
 /// A stopped cluster whose certificates outlast the check of 14 days.
 fn long_lived_cluster() -> (LocalCluster, TempDir) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let args = TrialOptions {
-        days: 90,
-        ..TrialOptions::local(dir.path().join("c"), free_address().expect("a port"))
-    };
-    (LocalCluster::create_as(Path::new(QUORATE), &args, false).expect("a cluster"), dir)
+    ClusterBuilder::new().init(|args| args.days = 90).stopped()
 }
 
 /// Writes a recovery key, and returns the table that backs up to it in the folder `backups`.

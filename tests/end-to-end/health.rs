@@ -21,7 +21,7 @@ use serde_json::Value;
 use self::postgres::Instance;
 use crate::{
     verbs::{quorate, run_ok},
-    world::{ClusterBuilder, QUORATE, TestCluster, WAIT_TIMEOUT, poll, stopped_cluster},
+    world::{ClusterBuilder, TestCluster, WAIT_TIMEOUT, poll, stopped_cluster},
 };
 
 const LIMITS: (u64, u64) = (1_000_000_000, 1_000_000);

@@ -19,6 +19,7 @@ use self::{
     deployment::{Deployment, KeyOrigin, sweep_count},
     workload::Workload,
 };
+use crate::chain_services::RelayedCluster;
 use crate::{
     relayer::proxy::{BOMB_BYTES, Profile},
     verbs::{ok, run_json},
@@ -77,7 +78,7 @@ async fn run_rate_limited(
     finish(deployment, &workload, &["rate_limited"]).await;
 }
 
-async fn watcher_reports(Deployment { watcher, .. }: &Deployment, event: &str) {
+async fn watcher_reports(RelayedCluster { watcher, .. }: &RelayedCluster, event: &str) {
     let is_latest =
         async || watcher.events("watcher-").last().is_some_and(|it| it["event"] == event);
     watcher.until(event, is_latest).await;

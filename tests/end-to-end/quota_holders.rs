@@ -1,15 +1,14 @@
 //! `quorate node replace` proposes the new quota holders.
 
-use std::{collections::BTreeSet, path::Path};
+use std::collections::BTreeSet;
 
-use quorate_demo::local::{LocalCluster, free_address};
 use quorate_founding::sample::SampleWallet;
 use quorate_policy::document::Document;
 use serde_json::Value;
 
 use crate::{
     verbs::{assert_output, expect_exit, ok, run},
-    world::{ClusterBuilder, PAYEE, QUORATE, WALLET},
+    world::{ClusterBuilder, PAYEE, WALLET},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -18,7 +17,7 @@ async fn replacing_a_node_proposes_it_as_a_quota_holder_once() {
         args.nodes = 4;
         args.minority_threshold = true;
     });
-    let (cluster, dir) = four_nodes.start().await;
+    let (cluster, _dir) = four_nodes.start().await;
     let key = cluster.create_key_on(&[1, 2, 3], WALLET, "ed25519", 2).await.expect("a key");
     let mut sample = cluster.made().sample.clone();
     sample.quota_holders = vec![1, 2, 3];
@@ -30,7 +29,7 @@ async fn replacing_a_node_proposes_it_as_a_quota_holder_once() {
         let line = format!(
             "{line} --person {person} --credential key --signing-key people/{person}.key --yes --json"
         );
-        run(&args.dir, &line)
+        run(cluster.layout().root(), &line)
     };
     let replace = "node replace 3 --with 4";
     for flags in ["--dry-run", "--out signed"] {

@@ -7,15 +7,18 @@ use std::{
     time::{Duration, Instant},
 };
 
+use cli::people;
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
 use quorate_client::{Client, Order, Prepared, Released, Status, keys::confirmed_by};
 use quorate_core::identity::ExchangeKey;
 use quorate_demo::{
-    local::{Key, LocalCluster},
+    local::{Key, LocalCluster, free_address},
     transactions::solana::transfer,
 };
-use quorate_founding::sample::{self, SampleWallet};
-use quorate_founding::trial::TrialOptions;
+use quorate_founding::{
+    sample::{self, SampleWallet},
+    trial::TrialOptions,
+};
 use quorate_proto::v1::NodeInfo;
 use quorate_testkit::wait::Deadline;
 

@@ -206,7 +206,9 @@ impl Trial {
             minority_threshold: options.minority_threshold,
             genesis_min: Some(options.genesis_min),
         };
-        let cluster = founders.cluster(cluster_id, quorums)?;
+        let cluster = founders.cluster(cluster_id, quorums).map_err(|error| {
+            error.hint(format_args!("delete {}, which has the new keys", layout.root().display()))
+        })?;
         disk::write_new(&layout.cluster(), cluster.render().as_bytes())?;
         layout.distribute(&cluster)?;
 

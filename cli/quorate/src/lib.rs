@@ -1,4 +1,4 @@
-//! The `quorate` CLI: subcommands for operators and approvers, both services, and the demo.
+//! The `quorate` CLI: subcommands for operators and approvers, the services, and the demo.
 //!
 //! | module | contents |
 //! |---|---|
@@ -8,10 +8,8 @@
 //!
 //! The library is public only for the binary, the tests and the fuzz targets, and may change in any
 //! release. The code that runs a node and opens its store is in `quorate-node-cli`, which also
-//! builds the `quorate-node` binary. Founding and certificates are in `quorate-founding`; the demo,
-//! the local cluster and the benchmark are in `quorate-demo`.
-//! Receipts and incident bundles are in `quorate-evidence`; key
-//! recovery and other wallets' key formats are in `quorate-recover`.
+//! builds the `quorate-node` binary. The crates beside this one have what is not arguments, dispatch
+//! or output: `quorate-founding`, `quorate-evidence`, `quorate-recover` and `quorate-demo`.
 //!
 //! # Where to find a rule
 //!

@@ -31,7 +31,8 @@ impl ServiceFiles {
         if let Some(coordinator) = coordinator {
             return Ok(files(coordinator.store, coordinator.cluster, coordinator.audit));
         }
-        if let (Some(watcher), _) = quorate_relayer::Config::examine_text(path, &text)
+        if let (Some(watcher), _) =
+            quorate_chain_common::settings::Config::examine_text(path, &text)
             && let Some(watch) = watcher.watch
         {
             return Ok(files(watcher.journal, watcher.cluster, watch.audit));

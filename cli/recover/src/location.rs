@@ -309,7 +309,6 @@ mod tests {
 
     use super::*;
     use crate::Silent;
-    use quorate_founding::sample::{Sample, SamplePerson, SampleWallet};
 
     /// Returns a policy with one wallet, whose table ends with `lines`.
     fn policy(version: u64, wallet: &str, lines: &str) -> Document {

@@ -20,7 +20,7 @@ async fn an_unreadable_deposit_alerts_and_is_credited_only_once_it_is_readable()
     let created = Deployment::create_with(LOCAL, 1, KeyOrigin::Generated, edit).await;
     let Some(mut deployment) = created else { return };
     deployment.chain.call("anvil_mine", json!([8])).await;
-    "[books]\ncalls_per_day = 432000\n".clone_into(&mut deployment.watcher_tables);
+    "[books]\ncalls_per_day = 432000\n".clone_into(&mut deployment.services.watcher_tables);
     deployment.start("poll_interval = \"500ms\"", "").await;
     VerifiedRows::reconciled(&deployment.watcher, 0).await;
 
@@ -36,7 +36,7 @@ async fn an_unreadable_deposit_alerts_and_is_credited_only_once_it_is_readable()
     let credits = books.of_kind(RowKind::Deposit);
     assert!(matches!(credits[..], [("deposits/1", _, 5)]), "{credits:?}");
     assert_eq!(books.of_kind(RowKind::Unexplained), [("deposits/0", COIN, 7)]);
-    let watcher = &mut deployment.watcher;
+    let watcher = &mut deployment.services.watcher;
     watcher.until("the alert", async || !watcher.events("transaction-unreadable").is_empty()).await;
     let alerts = watcher.events("transaction-unreadable");
     let named = Vec::from_iter(alerts.iter().map(|it| [&it["transaction_hash"], &it["wallet"]]));

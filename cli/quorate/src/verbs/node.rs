@@ -14,7 +14,7 @@ use super::{cluster::versions, pair, policy::change::node::retire};
 use crate::{
     args::{NodeCommand, NodeDrainArgs, NodeStatusArgs},
     context::Context,
-    fail::{Exit, Fail},
+    fail::Fail,
     output::Reply,
 };
 

@@ -12,13 +12,7 @@ use std::time::Duration;
 
 use quorate_client::{Client, Error, Fix, RequestId, State, Status, error::NOT_PROOF};
 use quorate_evidence::payload::transfer_of;
-use quorate_policy::{
-    solana::{
-        Version,
-        build::{self, Instruction},
-    },
-    statement::{Cancel, Statement},
-};
+use quorate_policy::statement::{Cancel, Statement};
 use serde_json::json;
 
 use self::{
@@ -27,7 +21,7 @@ use self::{
 };
 use super::{
     budgets, offline, qr,
-    transfer::{active_policy, cancellation_outcome, unproven},
+    transfer::{self, active_policy, cancellation_outcome, unproven},
 };
 use crate::{
     args::{

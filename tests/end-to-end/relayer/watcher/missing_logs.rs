@@ -12,6 +12,7 @@ use quorate_founding::sample::GROUP;
 use serde_json::Value;
 
 use crate::{
+    chain_services::RelayedCluster,
     providers::{
         chain::LOCAL,
         deployment::{Deployment, KeyOrigin},
@@ -70,7 +71,7 @@ fn pad_log(cluster: &LocalCluster, node: u16) {
 }
 
 /// Archives the first segment of each node's log, as soon as another node has cosigned it.
-async fn archive_logs(Deployment { cluster, watcher, .. }: &Deployment) {
+async fn archive_logs(RelayedCluster { cluster, watcher, .. }: &RelayedCluster) {
     for node in cluster.indexes() {
         let line =
             format!("audit archive --config node-{node}/node.toml --to archive-{node} --keep 1");
@@ -80,7 +81,7 @@ async fn archive_logs(Deployment { cluster, watcher, .. }: &Deployment) {
     }
 }
 
-async fn stays_unverified(Deployment { watcher, .. }: &Deployment, transaction: &Value) {
+async fn stays_unverified(RelayedCluster { watcher, .. }: &RelayedCluster, transaction: &Value) {
     watcher.event("outflow-unverified", transaction).await;
 
     // The verdict would follow within half the patience.

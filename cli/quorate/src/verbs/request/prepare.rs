@@ -6,7 +6,10 @@ use quorate_client::{Client, Order, Prepared, admin::Wallet, input};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Chain},
-    solana::OPEN,
+    solana::{
+        OPEN, Version,
+        build::{self, Instruction},
+    },
 };
 
 use super::{message, missing};
@@ -17,7 +20,6 @@ use crate::{
     fail::{Exit, Fail},
     lifetime::Lifetime,
     recipient::read_recipient,
-    transactions::solana::{durable_transfer, transfer},
 };
 
 /// Reads the intent from `--intent`, or builds and signs it.
@@ -78,7 +80,8 @@ async fn solana_transfer(
     };
     let lamports = args.lamports().ok_or_else(|| missing("--lamports"))?;
     let to = solana_recipient(client, wallet, to, lamports).await?;
-    transfer(from, to, lamports, blockhash)
+    let [from, to] = [from, to].map(Address::from_bytes);
+    build::transfer(from, to, lamports, blockhash, Version::Legacy).map_err(Fail::invalid)
 }
 
 /// Returns the message that another subcommand built, or builds a transfer with a durable nonce.
@@ -95,7 +98,10 @@ async fn built(client: &Client, wallet: &str, args: &SubmitArgs) -> Result<Vec<u
     let from = address_of(client, wallet).await?;
     let to = Address::from_bytes(solana_recipient(client, wallet, to, lamports).await?);
     let account = Address::from_bytes(address("--nonce-account", account)?);
-    durable_transfer((from, to), lamports, account, address("--nonce", value)?)
+    let instructions =
+        [Instruction::advance_nonce(account, from), Instruction::transfer(from, to, lamports)];
+    build::message(from, &instructions, address("--nonce", value)?, Version::Legacy)
+        .map_err(Fail::invalid)
 }
 
 async fn solana_recipient(

@@ -4,6 +4,7 @@ use quorate_client::{
     Client, Error, Fix, Retry, Transfer, TransferStatus, transfer::sweeps::unit_of_all,
 };
 use quorate_formats::address_book::entry::read_address;
+use quorate_formats::payouts::derived_key;
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     document::units::written::WrittenAmount, pasted::PastedAddress, prepare::pasted_recipient,
@@ -19,7 +20,6 @@ use crate::{
     fail::{Exit, Fail},
     lifetime::Lifetime,
     output::Reply,
-    payouts::derived_key,
 };
 
 /// More decimals than any asset has, so that all spellings of an amount give one number.
