@@ -219,8 +219,22 @@ impl Drill {
         self.done("started a new coordinator with the old configuration; the nodes reconnected");
         self.install_again().await?;
         self.done("reinstalled the policy from the signed documents that operators keep");
+        self.until_wallet_is_ready().await?;
         self.sign().await?;
         self.done("the first signature after the loss");
+        Ok(())
+    }
+
+    /// Waits until a new coordinator has learnt the key from the nodes. Until then it refuses the
+    /// wallet's payments as unknown.
+    async fn until_wallet_is_ready(&self) -> Result<()> {
+        let client = self.cluster.client("client").await?;
+        let started = Instant::now();
+        while started.elapsed() < TIMEOUT
+            && !client.wallets().await?.iter().any(|wallet| wallet.ready)
+        {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
         Ok(())
     }
 
