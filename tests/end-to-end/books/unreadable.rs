@@ -20,7 +20,7 @@ async fn an_unreadable_deposit_alerts_and_is_credited_only_once_it_is_readable()
     let created = Deployment::create_with(LOCAL, 1, KeyOrigin::Generated, edit).await;
     let Some(mut deployment) = created else { return };
     deployment.chain.call("anvil_mine", json!([8])).await;
-    "[books]\ncalls_per_day = 432000\n".clone_into(&mut deployment.services.watcher_tables);
+    "[books]\ncalls_per_day = 432000\n".clone_into(&mut deployment.watcher_tables);
     deployment.start("poll_interval = \"500ms\"", "").await;
     VerifiedRows::reconciled(&deployment.watcher, 0).await;
 
