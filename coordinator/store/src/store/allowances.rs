@@ -40,11 +40,16 @@ impl TransferStore {
 
     /// Returns the reports of all wallets.
     pub fn allowances(&self, now_ms: u64) -> Answer<'_, Vec<WalletAllowances>> {
-        let read = move |db: &dyn Database| {
-            let rows = db.rows("SELECT report FROM allowance_report ORDER BY wallet", params![])?;
-            rows.into_iter().map(|mut row| with_revocations(db, row.take(0)?, now_ms)).collect()
-        };
-        self.runner().read(read)
+        self.runner().read(move |db| {
+            let sql = "SELECT report FROM allowance_report ORDER BY wallet";
+            let mut all = Vec::new();
+            for mut row in db.rows(sql, params![])? {
+                let report = decode(row.take(0)?)?;
+                let revocations = revocations(db, &report.wallet, now_ms)?;
+                all.push(WalletAllowances { report, revocations });
+            }
+            Ok(all)
+        })
     }
 
     /// Requests the revocation of a reported allowance. Returns false if no watcher offers it.
@@ -54,7 +59,7 @@ impl TransferStore {
         person: String,
         now_ms: u64,
     ) -> Answer<'_, bool> {
-        let write = move |db: &dyn Database| {
+        self.runner().write(move |db| {
             let sql = "SELECT report FROM allowance_report WHERE wallet = ?";
             let Some(mut row) = db.row(sql, params![wallet])? else { return Ok(false) };
             let report = decode(row.take(0)?)?;
@@ -67,8 +72,7 @@ impl TransferStore {
                 ON CONFLICT (wallet, allowance) DO UPDATE SET person = excluded.person, requested_ms = excluded.requested_ms";
             db.change(sql, params![wallet, id, person, to_sql(now_ms)?])?;
             Ok(true)
-        };
-        self.runner().write(write)
+        })
     }
 }
 
@@ -79,6 +83,7 @@ fn store(
 ) -> Result<Vec<v1::Allowance>, StoreError> {
     let wallet = &report.wallet;
     let bytes = report.encode_to_vec();
+    // A stored time beyond `latest` comes from a clock that was ahead, so any report replaces it.
     let sql = "INSERT INTO allowance_report (wallet, issued_ms, report) VALUES (?, ?, ?) ON CONFLICT (wallet) \
         DO UPDATE SET issued_ms = excluded.issued_ms, report = excluded.report \
         WHERE excluded.issued_ms > allowance_report.issued_ms OR allowance_report.issued_ms > ? \
@@ -108,15 +113,6 @@ fn store(
 fn decode(bytes: Bytes) -> Result<v1::AllowanceReport, StoreError> {
     let damaged = StoreError::Damaged("a stored report of allowances cannot be decoded");
     v1::AllowanceReport::decode(bytes).or(Err(damaged))
-}
-
-fn with_revocations(
-    db: &dyn Database,
-    bytes: Bytes,
-    now_ms: u64,
-) -> Result<WalletAllowances, StoreError> {
-    let report = decode(bytes)?;
-    Ok(WalletAllowances { revocations: revocations(db, &report.wallet, now_ms)?, report })
 }
 
 fn revocations(

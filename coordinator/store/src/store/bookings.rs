@@ -3,6 +3,9 @@
 //! The nodes keep their own reservations and decide for themselves. This copy serves to ask the
 //! right nodes for the right quota shares, and to refuse early what cannot pass. A node's own
 //! report always replaces it.
+//!
+//! In the released names here, a *booking* is a reservation, a *meter* is a limit counter, a *step*
+//! is a time bucket, and to *divide* is to split a request into quota shares.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,7 +2,7 @@
 
 use super::{
     Answer,
-    sql::{Database, params, to_sql},
+    sql::{params, to_sql},
     transfers::TransferStore,
 };
 
@@ -38,7 +38,7 @@ pub struct RenewalFile {
 impl TransferStore {
     /// Stores files, and deletes all that have expired.
     pub fn put_renewal_files(&self, files: Vec<RenewalFile>, now_ms: u64) -> Answer<'_, ()> {
-        let write = move |db: &dyn Database| {
+        self.runner().write(move |db| {
             let sql = "INSERT INTO renewal_file (kind, name, version, expires_ms, content) VALUES (?, ?, ?, ?, ?) \
                 ON CONFLICT (kind, name) DO UPDATE SET version = excluded.version, expires_ms = excluded.expires_ms, \
                 content = excluded.content WHERE excluded.version >= renewal_file.version";
@@ -49,8 +49,7 @@ impl TransferStore {
                 db.change(sql, params![kind, file.name, version, expires_ms, file.content])?;
             }
             db.change("DELETE FROM renewal_file WHERE expires_ms <= ?", params![to_sql(now_ms)?])
-        };
-        self.runner().write(write)
+        })
     }
 
     /// Returns the content of an unexpired file.
@@ -60,23 +59,21 @@ impl TransferStore {
         name: String,
         now_ms: u64,
     ) -> Answer<'_, Option<String>> {
-        let read = move |db: &dyn Database| {
+        self.runner().read(move |db| {
             let sql =
                 "SELECT content FROM renewal_file WHERE kind = ? AND name = ? AND expires_ms > ?";
             let row = db.row(sql, params![kind.as_str(), name, to_sql(now_ms)?])?;
             row.map(|mut row| row.take(0)).transpose()
-        };
-        self.runner().read(read)
+        })
     }
 
     /// Returns the first unexpired requests, in the order of their names.
     pub fn renewal_requests(&self, limit: usize, now_ms: u64) -> Answer<'_, Vec<String>> {
-        let read = move |db: &dyn Database| {
+        self.runner().read(move |db| {
             let sql = "SELECT content FROM renewal_file WHERE kind = ? AND expires_ms > ? ORDER BY name LIMIT ?";
             let kind = RenewalKind::Request.as_str();
             let rows = db.rows(sql, params![kind, to_sql(now_ms)?, to_sql(limit as u64)?])?;
             rows.into_iter().map(|mut row| row.take(0)).collect()
-        };
-        self.runner().read(read)
+        })
     }
 }

@@ -50,7 +50,7 @@ struct Readers {
     open: Box<Open>,
     idle: Mutex<Vec<Box<dyn Database>>>,
     /// Limits the reads in progress or not yet consumed; further callers wait.
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl core::fmt::Debug for Runner {
@@ -59,16 +59,12 @@ impl core::fmt::Debug for Runner {
     }
 }
 
-/// Wraps any error as [`StoreError::Unavailable`].
 pub(super) fn unavailable(error: &dyn core::fmt::Display) -> StoreError {
     StoreError::Unavailable(error.to_string())
 }
 
 impl Runner {
     /// Starts the writer thread on `writer`. At most `readers` read connections are opened.
-    ///
-    /// # Errors
-    /// [`StoreError::Unavailable`] if the thread cannot be spawned.
     pub(super) fn start(
         writer: Box<dyn Database>,
         readers: usize,
@@ -88,7 +84,7 @@ impl Runner {
             readers: Arc::new(Readers {
                 open: Box::new(open),
                 idle: Mutex::default(),
-                turns: Arc::new(Semaphore::new(readers)),
+                permits: Arc::new(Semaphore::new(readers)),
             }),
         })
     }
@@ -137,8 +133,8 @@ impl Runner {
         let readers = Arc::clone(&self.readers);
         // The permit is held until the caller resumes, so that results do not pile up behind a busy
         // caller. The task holds it meanwhile, because it outlives a cancelled caller.
-        let turn = Arc::clone(&readers.turns).acquire_owned().await;
-        let turn = turn.map_err(|error| unavailable(&error))?;
+        let permit = Arc::clone(&readers.permits).acquire_owned().await;
+        let permit = permit.map_err(|error| unavailable(&error))?;
         let read = tokio::task::spawn_blocking(move || {
             let mut db = readers.take()?;
             db.begin(Purpose::Read)?;
@@ -146,9 +142,9 @@ impl Runner {
             if db.roll_back().is_ok() {
                 readers.idle.lock().push(db);
             }
-            result.map(|found| (found, turn))
+            result.map(|found| (found, permit))
         });
-        let (found, _turn) = read.await.map_err(|error| unavailable(&error))??;
+        let (found, _permit) = read.await.map_err(|error| unavailable(&error))??;
         Ok(found)
     }
 }

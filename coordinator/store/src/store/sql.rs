@@ -45,7 +45,6 @@ pub(super) enum Value {
 
 /// A type that can be bound as a statement parameter.
 pub(super) trait AsParam {
-    /// Returns the value as a parameter.
     fn param(&self) -> Param<'_>;
 }
 
@@ -221,25 +220,18 @@ impl<T: Column> Column for Option<T> {
 pub(super) struct Row(Vec<Value>);
 
 impl Row {
-    /// Creates a row from its columns.
     pub(super) const fn new(columns: Vec<Value>) -> Self {
         Self(columns)
     }
 
-    /// Takes a column by its zero-based index.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] if it is missing or has another type.
+    /// Takes a column by its zero-based index. Fails if it is missing or has another type.
     pub(super) fn take<T: Column>(&mut self, index: usize) -> Result<T, StoreError> {
         let value = self.0.get_mut(index).map(|value| core::mem::replace(value, Value::Null));
         value.and_then(T::read).ok_or(StoreError::Damaged("a column has an unexpected type"))
     }
 
     /// As [`Row::take`], for a number that is never negative.
-    ///
-    /// # Errors
-    /// As [`Row::take`].
-    pub(super) fn count(&mut self, index: usize) -> Result<u64, StoreError> {
+    pub(super) fn take_u64(&mut self, index: usize) -> Result<u64, StoreError> {
         from_sql(self.take(index)?)
     }
 }
@@ -296,12 +288,11 @@ pub(super) enum Purpose {
     Write,
 }
 
-/// A connection to a database.
+/// A connection to a database. A *job* is one step among those that a transaction commits together.
 ///
 /// A refused statement returns [`StoreError::Unavailable`]. A queued statement fails its own
 /// job only: in a later call of that job, or else in the result of [`Database::commit`].
 pub(super) trait Database: Send {
-    /// Returns the database engine.
     fn kind(&self) -> Kind;
 
     /// Returns the number under which this coordinator owns requests; `None` if the database is not
@@ -315,7 +306,6 @@ pub(super) trait Database: Send {
         0
     }
 
-    /// Begins a transaction.
     fn begin(&mut self, purpose: Purpose) -> Result<(), StoreError>;
 
     /// Begins a job in its own savepoint. `index` identifies the job within the transaction.

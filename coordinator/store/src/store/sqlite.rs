@@ -268,21 +268,22 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
     connection.set_prepared_statement_cache_capacity(128);
 
-    let done: i64 = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;
-    let done = usize::try_from(done).map_err(|_| StoreError::Damaged("its version is negative"))?;
-    if done > MIGRATIONS.len() {
-        return Err(StoreError::Newer { found: done, known: MIGRATIONS.len() });
+    let applied: i64 = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;
+    let applied =
+        usize::try_from(applied).map_err(|_| StoreError::Damaged("its version is negative"))?;
+    if applied > MIGRATIONS.len() {
+        return Err(StoreError::Newer { found: applied, known: MIGRATIONS.len() });
     }
-    if (1..MIGRATIONS.len()).contains(&done) {
+    if (1..MIGRATIONS.len()).contains(&applied) {
         log::info!(
-            from = done,
+            from = applied,
             to = MIGRATIONS.len(),
             "bringing the store up to date; a large one takes minutes"
         );
     }
 
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Exclusive)?;
-    for migration in MIGRATIONS.iter().skip(done) {
+    for migration in MIGRATIONS.iter().skip(applied) {
         transaction.execute_batch(migration)?;
     }
     transaction.pragma_update(None, "user_version", to_sql(MIGRATIONS.len() as u64)?)?;

@@ -21,6 +21,7 @@ use super::{
     sql::{Database, Deferred, Kind, Param, Row, from_sql, params, to_sql},
     versions::{ConflictQuery, ConflictingRequest},
 };
+use crate::state::State;
 
 mod approval_arrivals;
 pub(super) mod archive;
@@ -47,6 +48,19 @@ mod reservations;
 pub(super) mod search;
 mod sign_counts;
 pub(super) mod transfers;
+
+const UNDECODABLE: StoreError = StoreError::Damaged("a stored message cannot be decoded");
+
+fn take_state(row: &mut Row, column: usize) -> Result<State, StoreError> {
+    State::parse(&row.take::<String>(column)?).ok_or(StoreError::Damaged("a state is unknown"))
+}
+
+/// Adds one to a counter in the table `meta`, and returns its new value.
+fn increment(db: &dyn Database, name: &str) -> Result<u64, StoreError> {
+    let sql = "INSERT INTO meta (name, value) VALUES (?, 1) \
+        ON CONFLICT (name) DO UPDATE SET value = meta.value + 1 RETURNING value";
+    db.row(sql, params![name])?.ok_or(StoreError::NotFound)?.take_u64(0)
+}
 
 /// Returns whether a query has any rows.
 fn exists(db: &dyn Database, sql: &str, values: &[Param<'_>]) -> Result<bool, StoreError> {
@@ -88,7 +102,7 @@ impl Store {
     /// Returns whether this coordinator is the leader, which runs the tasks that only one may run.
     #[must_use]
     pub fn leads(&self) -> bool {
-        self.peers().is_none_or(Peers::leads)
+        self.peers().is_none_or(Peers::is_leader)
     }
 
     /// Returns how often a request has changed owner between coordinators. Nodes follow the latest
@@ -440,9 +454,7 @@ impl Store {
     /// Counts a process start and returns its unique number, from 1.
     pub fn begin(&self, now_ms: u64) -> Answer<'_, u64> {
         self.runner.write(move |db| {
-            let sql = "INSERT INTO meta (name, value) VALUES ('starts', 1) \
-                ON CONFLICT (name) DO UPDATE SET value = meta.value + 1 RETURNING value";
-            let count = db.row(sql, params![])?.ok_or(StoreError::NotFound)?.count(0)?;
+            let count = increment(db, "starts")?;
             event_table::append(db, "start", None, &serde_json::json!({ "count": count }), now_ms)?;
             Ok(count)
         })

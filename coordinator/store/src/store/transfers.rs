@@ -72,7 +72,6 @@ pub struct PageBounds {
 /// One page of transfers.
 #[derive(Clone, Debug, Default)]
 pub struct TransferPage {
-    /// The transfers.
     pub transfers: Vec<TransferRecord>,
     /// The cursor for the next page; `None` on the last page.
     pub next: Option<u64>,
@@ -151,8 +150,7 @@ impl TransferStore {
         judge: Judge,
         now_ms: u64,
     ) -> Answer<'_, Decided> {
-        let runner = self.runner();
-        runner
+        self.runner()
             .write(move |db| requests::submit(db, &new, &amount_text, &judge, Reach::Sign, now_ms))
     }
 
@@ -436,8 +434,7 @@ impl TransferStore {
         outcome: ClosingOutcome,
         now_ms: u64,
     ) -> Answer<'_, ()> {
-        let runner = self.runner();
-        runner.write(move |db| {
+        self.runner().write(move |db| {
             steps::on_event(db, id, TransferEvent::ClosingAnswered(outcome), now_ms).map(drop)
         })
     }

@@ -24,7 +24,7 @@ const GROUP_TIME: Duration = Duration::from_millis(250);
 /// before it runs, the caller sees a closed channel.
 pub(super) type Finish = Box<dyn FnOnce(Result<(), StoreError>) + Send>;
 
-/// Runs inside the transaction. Its changes are kept unless it returns an error.
+/// One step, which runs inside the transaction. Its changes are kept unless it returns an error.
 pub(super) type Job = Box<dyn FnOnce(&dyn Database) -> (Option<StoreError>, Finish) + Send>;
 
 /// Runs until every sender is gone.
@@ -86,6 +86,7 @@ fn commit_group(
             None => db.release_job()?,
             Some(_) => db.roll_back_job()?,
         }
+        // Other errors are answers of the step, which `finish` delivers. This one is a failed write.
         if let Some(error @ StoreError::Unavailable(_)) = error {
             refused.insert(index, error);
         }

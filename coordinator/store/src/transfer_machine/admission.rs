@@ -182,9 +182,6 @@ pub(crate) fn initial(request: &Record, amount_text: &str) -> (TransferState, Tr
 }
 
 /// Checks that a transfer is stored and accepts an attempt or retry.
-///
-/// # Errors
-/// The first reason why it does not.
 pub(crate) fn check(
     transfer: Option<&TransferRecord>,
     link: NewLink<'_>,

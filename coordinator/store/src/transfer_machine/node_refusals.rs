@@ -43,13 +43,11 @@ pub struct Refusals {
 }
 
 impl Refusals {
-    #[must_use]
-    pub const fn new(holders: BTreeSet<u16>) -> Self {
+    pub(super) const fn new(holders: BTreeSet<u16>) -> Self {
         Self { holders, causes: BTreeMap::new() }
     }
 
-    #[must_use]
-    pub fn any(&self, is_cause: fn(Cause) -> bool) -> bool {
+    pub(super) fn any(&self, is_cause: fn(Cause) -> bool) -> bool {
         self.causes.values().copied().any(is_cause)
     }
 
@@ -78,8 +76,7 @@ impl Refusals {
     /// give such a cause that the others are no majority.
     ///
     /// `missing` explains why some quota holders neither committed nor refused for good.
-    #[must_use]
-    pub fn obstacle(&self, missing: Option<UnknownReason>) -> ClosingObstacle {
+    pub(super) fn obstacle(&self, missing: Option<UnknownReason>) -> ClosingObstacle {
         let key_holder = self.key_holder();
 
         // A sign that the payment was made comes first, even from one node.

@@ -44,7 +44,7 @@ impl Transition {
         if logged != Some(awaited) {
             let retry = retry.map(|id| hex::encode(id.as_bytes()));
             let extra = json!({ "groups": groups, "retry": retry });
-            self.log("payment-needs-approval", detail_with(&self.transfer, before, extra));
+            self.log("payment-needs-approval", detail(&self.transfer, before, extra));
         }
     }
 
@@ -59,7 +59,7 @@ impl Transition {
         // Signing the same transaction again is no event.
         if hash != replaced {
             let extra = json!({ "transaction_hash": hash, "replaced_hash": replaced });
-            self.log(event, detail_with(&self.transfer, before, extra));
+            self.log(event, detail(&self.transfer, before, extra));
         }
     }
 
@@ -77,7 +77,8 @@ impl Transition {
         }
 
         if state.is_terminal() {
-            self.log(&format!("payment-{}", state.as_str()), detail(&self.transfer, before));
+            let event = format!("payment-{}", state.as_str());
+            self.log(&event, detail(&self.transfer, before, json!({})));
         }
     }
 
@@ -92,17 +93,13 @@ impl Transition {
                 return;
             }
         }
-        self.log(event, detail(&self.transfer, before));
+        self.log(event, detail(&self.transfer, before, json!({})));
     }
 }
 
-/// Returns the details that every event has, without empty ones.
-fn detail(transfer: &TransferRecord, before: TransferState) -> Value {
-    detail_with(transfer, before, json!({}))
-}
-
-/// Like [`detail`], with further ones, which take precedence.
-fn detail_with(transfer: &TransferRecord, before: TransferState, extra: Value) -> Value {
+/// Returns the details that every event has and the `extra` ones, which take precedence. Empty ones
+/// are left out.
+fn detail(transfer: &TransferRecord, before: TransferState, extra: Value) -> Value {
     let intent = transfer.signed.intent();
     let inclusion = transfer.inclusion();
     let received = transfer.progress.received.as_ref();

@@ -84,7 +84,8 @@ pub struct TransferRecord {
     pub signed: SignedIntent,
     pub payment: TransferIntent,
     pub updated_ms: u64,
-    /// The time from which relayers no longer get it, Unix milliseconds.
+    /// The time from which relayers no longer get it, Unix milliseconds; unrelated to `closing`. Once
+    /// it has ended, the store keeps the change counter of its end here.
     pub(crate) closes_ms: Option<u64>,
     pub progress: TransferProgress,
     /// The cause of its stop, and the progress of collecting the nodes' commitments never to sign

@@ -9,7 +9,7 @@
 //!
 //! Nodes return no signature. A round in which they may have signed therefore has a *lost
 //! signature*: the round counts as signed, and the relayer finds its transaction on the chain.
-//! A relearnt round without one is *in question*, because a signer may still answer later.
+//! A relearnt round without one is *unconfirmed*, because a signer may still answer later.
 //!
 //! The store may also have lost a whole transfer, and with it a cancellation. Such a transfer gets
 //! no new attempt until its initiator submits the payment again, which is its *repetition*.
@@ -50,11 +50,11 @@ impl TransferRecord {
     pub fn may_lack_signature(&self, attempt: RequestId, started_ms: u64) -> bool {
         let Some(known) = self.attempt(attempt) else { return true };
 
-        // Relearnt attempts are stored as failed, so that proves nothing in a round in question.
-        let is_round_in_question = self
+        // Relearnt attempts are stored as failed, so that proves nothing in an unconfirmed round.
+        let is_round_unconfirmed = self
             .round_at(known.round)
             .is_some_and(|round| round.is_relearnt && !round.has_lost_signature);
-        if known.state == State::Failed && is_round_in_question {
+        if known.state == State::Failed && is_round_unconfirmed {
             return true;
         }
 
@@ -120,8 +120,8 @@ impl Transition {
             return Err(TransitionError::OtherConflictKey);
         }
 
-        // Answers from nodes that did not sign add nothing to a stored attempt. They only put its
-        // round in question, so that `may_lack_signature` still admits a signer's later answer.
+        // Answers from nodes that did not sign add nothing to a stored attempt. They only make its
+        // round unconfirmed, so that `may_lack_signature` still admits a signer's later answer.
         let is_known = self.transfer.attempt(request.id).is_some();
         if is_known && !may_be_signed {
             self.transfer.update_round(claim.round(), |round| round.is_relearnt = true);

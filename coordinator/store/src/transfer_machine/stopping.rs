@@ -4,7 +4,8 @@
 //! *announced* means open and *released* means signed. A denial, cancellation or expiry only
 //! *stops* a transfer: it accepts no more *attempts*, the relayer's requests to sign. It is `void`
 //! once the nodes have committed never to sign it. A *retry* is a request that permits another
-//! round of attempts. A *remedy* is the advice that comes with a reason for a denial.
+//! round of attempts; an *ending* is stored like one, and declares a round unpaid. A *remedy* is the
+//! advice that comes with a reason for a denial.
 //!
 //! Callers refund a request that is denied, cancelled or expired, so only a void transfer's request
 //! reaches those states. The request of a stopped transfer ends as follows:
@@ -173,9 +174,9 @@ impl Transition {
 
     /// Ends a retry that is no longer needed.
     pub(super) fn end_retry(&mut self, id: RequestId) {
-        let has_closed = self.transfer.closing.is_ended_by_approvers()
+        let has_closed_transfer = self.transfer.closing.is_ended_by_approvers()
             && self.transfer.approved_endings().any(|ending| ending.id == id);
-        let (end, reasons) = if has_closed || is_used(&self.transfer, id) {
+        let (end, reasons) = if has_closed_transfer || is_used(&self.transfer, id) {
             (State::Released, Vec::new())
         } else {
             (State::Denied, reason(TRANSFER_CLOSED, "the transfer no longer needs this request"))

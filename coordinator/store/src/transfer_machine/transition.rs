@@ -119,9 +119,6 @@ pub(crate) struct Transition {
 }
 
 /// Applies an event to a transfer.
-///
-/// # Errors
-/// The reason why the event does not apply.
 pub(crate) fn apply(
     transfer: TransferRecord,
     event: TransferEvent<'_>,

@@ -16,7 +16,7 @@ use super::{
 };
 
 /// The advisory lock held by the writing coordinator: `quorate1` in ASCII.
-pub(super) const WRITING: i64 = 0x7175_6f72_6174_6531;
+pub(super) const WRITE_LOCK: i64 = 0x7175_6f72_6174_6531;
 
 /// Returns the settings of a transaction: its commit is durable, a stalled coordinator cannot block
 /// other writers for long, events record their author, and it may change transfers. They end with
@@ -38,6 +38,7 @@ pub(super) fn failed(error: &CallError) -> StoreError {
 
 /// A coordinator's connection to the server.
 pub(super) struct Server {
+    /// See [`Database::number`].
     number: i64,
     pipeline: RefCell<Pipeline>,
     /// The cache of [`Database::last_row`], by query.
@@ -50,7 +51,7 @@ impl Server {
         Ok(Self { number, pipeline, last_rows: RefCell::default() })
     }
 
-    fn reconnect(&mut self) -> Result<(), StoreError> {
+    fn reconnect_if_stale(&mut self) -> Result<(), StoreError> {
         let pipeline = self.pipeline.get_mut();
         if pipeline.is_stale() { pipeline.reconnect() } else { Ok(()) }
     }
@@ -94,17 +95,17 @@ impl Database for Server {
             Purpose::Read => format!("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; {settings}"),
             // Each statement must see everything committed before the lock was acquired.
             Purpose::Write => format!(
-                "BEGIN ISOLATION LEVEL READ COMMITTED; {settings}; SELECT pg_advisory_xact_lock({WRITING})"
+                "BEGIN ISOLATION LEVEL READ COMMITTED; {settings}; SELECT pg_advisory_xact_lock({WRITE_LOCK})"
             ),
         };
 
         self.last_rows.get_mut().clear();
-        self.reconnect()?;
+        self.reconnect_if_stale()?;
         let begun = self.pipeline.get_mut().begin(&begin);
         // An idle connection detects a lost server only now. Nothing has run yet, so retrying is
         // safe.
         if begun.is_err() && self.pipeline.get_mut().is_stale() {
-            self.reconnect()?;
+            self.reconnect_if_stale()?;
             return self.pipeline.get_mut().begin(&begin);
         }
         begun

@@ -8,7 +8,7 @@ use tokio_postgres::types::Type;
 use super::{
     super::StoreError,
     Address,
-    connection::{CALL_TIMEOUT, WRITING, failed, settings},
+    connection::{CALL_TIMEOUT, WRITE_LOCK, failed, settings},
 };
 
 /// Applied in order, once each; the table `layout` counts the applied ones.
@@ -34,20 +34,20 @@ const FILE_TIMEOUT: Duration = Duration::from_mins(5);
 /// Migrates the tables and allocates a number for this coordinator.
 pub(super) fn prepare(address: &Address) -> Result<i64, StoreError> {
     let mut connection = address.connect(CALL_TIMEOUT)?.connection;
-    let done = begin(&connection).map_err(|error| failed(&error))?;
-    if done > MIGRATIONS.len() {
-        return Err(StoreError::Newer { found: done, known: MIGRATIONS.len() });
+    let applied = begin(&connection).map_err(|error| failed(&error))?;
+    if applied > MIGRATIONS.len() {
+        return Err(StoreError::Newer { found: applied, known: MIGRATIONS.len() });
     }
 
     // New tables would make an operator's `pg_restore` fail.
-    if done == 0 && address.is_reopened {
+    if applied == 0 && address.is_reopened {
         return Err(StoreError::Unavailable(format!(
             "postgres: {}: the database is empty; restore it, or restart the coordinator to use it as it is",
             connection.server()
         )));
     }
 
-    let number = migrate(&mut connection, done).map_err(|error| failed(&error))?;
+    let number = migrate(&mut connection, applied).map_err(|error| failed(&error))?;
     // The number is valid only on this server.
     address.run_and_identify(&connection, "COMMIT").map_err(|error| failed(&error))?;
     Ok(number)
@@ -56,22 +56,22 @@ pub(super) fn prepare(address: &Address) -> Result<i64, StoreError> {
 /// Takes the write lock, and returns the number of applied migrations.
 fn begin(connection: &Connection) -> Result<usize, CallError> {
     let commands = format!(
-        "BEGIN; {}; SELECT pg_advisory_xact_lock({WRITING}); CREATE TABLE IF NOT EXISTS layout (version BIGINT NOT NULL)",
+        "BEGIN; {}; SELECT pg_advisory_xact_lock({WRITE_LOCK}); CREATE TABLE IF NOT EXISTS layout (version BIGINT NOT NULL)",
         settings(0)
     );
-    let done: i64 = connection.call(async |client| {
+    let applied: i64 = connection.call(async |client| {
         client.batch_execute(&commands).await?;
         client
             .query_typed_one("SELECT coalesce(max(version), 0) FROM layout", &[])
             .await?
             .try_get(0)
     })?;
-    Ok(usize::try_from(done).unwrap_or(usize::MAX))
+    Ok(usize::try_from(applied).unwrap_or(usize::MAX))
 }
 
 /// Applies what is missing, and returns the coordinator's number.
-fn migrate(connection: &mut Connection, done: usize) -> Result<i64, CallError> {
-    for (version, file) in (1_i64..).zip(MIGRATIONS).skip(done) {
+fn migrate(connection: &mut Connection, applied: usize) -> Result<i64, CallError> {
+    for (version, file) in (1_i64..).zip(MIGRATIONS).skip(applied) {
         apply(connection, &format!("{file}\n; INSERT INTO layout (version) VALUES ({version})"))?;
     }
     for (table, file) in ADDITIONS {

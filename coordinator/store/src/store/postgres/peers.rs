@@ -1,5 +1,7 @@
 //! Watches the other coordinators through the database: their steps and their heartbeats.
 //!
+//! Each coordinator gets a *number* when it starts. The live one with the lowest is the *leader*.
+//!
 //! Its queries use unnamed statements, which work through a connection pooler also outside a
 //! transaction.
 
@@ -43,8 +45,7 @@ const POLL: Duration = Duration::from_millis(25);
 /// Capacity of the queue to the engine. Further events stay in the database until there is space.
 const QUEUE: usize = 1_024;
 
-/// Number of events read per query.
-const STEPS: i64 = 256;
+const EVENTS_PER_QUERY: i64 = 256;
 
 /// Watches the other coordinators until it is dropped.
 #[derive(Debug)]
@@ -59,7 +60,7 @@ impl Peers {
     pub(super) fn watch(address: &Address, number: i64) -> Result<Self, StoreError> {
         let (out, news) = mpsc::channel(QUEUE);
         let is_leader = Arc::new(AtomicBool::new(false));
-        let mut watcher = Watcher {
+        let mut monitor = PeerMonitor {
             address: address.clone(),
             number,
             last_seq: None,
@@ -70,10 +71,10 @@ impl Peers {
             is_leader: Arc::clone(&is_leader),
         };
         // No event is missed from here on; the engine reads the earlier state when it starts.
-        let session = watcher.connect()?;
+        let session = monitor.connect()?;
         let thread = std::thread::Builder::new()
             .name("peers".into())
-            .spawn(move || watcher.run(session))
+            .spawn(move || monitor.run(session))
             .map_err(|error| StoreError::Unavailable(error.to_string()))?;
         Ok(Self { news: tokio::sync::Mutex::new(news), is_leader, thread: Some(thread) })
     }
@@ -86,7 +87,7 @@ impl Peers {
         }
     }
 
-    pub(in crate::store) fn leads(&self) -> bool {
+    pub(in crate::store) fn is_leader(&self) -> bool {
         self.is_leader.load(Ordering::Relaxed)
     }
 }
@@ -100,7 +101,7 @@ impl Drop for Peers {
     }
 }
 
-struct Watcher {
+struct PeerMonitor {
     address: Address,
     number: i64,
     /// The number of the last event read; `None` before the first connection.
@@ -115,7 +116,7 @@ struct Watcher {
     is_leader: Arc<AtomicBool>,
 }
 
-impl Watcher {
+impl PeerMonitor {
     /// Connects, and on the first connection starts at the latest event.
     fn connect(&mut self) -> Result<Session, StoreError> {
         let session = self.address.connect(CALL_TIMEOUT)?;
@@ -181,11 +182,11 @@ impl Watcher {
         if self.last_heartbeat.elapsed() >= HEARTBEAT {
             self.heartbeat(connection)?;
         }
-        self.read_steps(connection)
+        self.read_events(connection)
     }
 
     /// Reads as many events as fit into the engine's queue; the next call reads the rest.
-    fn read_steps(&mut self, connection: &Connection) -> Result<(), StoreError> {
+    fn read_events(&mut self, connection: &Connection) -> Result<(), StoreError> {
         loop {
             self.flush_backlog();
             if !self.backlog.is_empty() {
@@ -193,7 +194,7 @@ impl Watcher {
             }
 
             let count = call(connection, async |client| self.read_page(client).await)?;
-            if count < usize::try_from(STEPS).unwrap_or(usize::MAX) {
+            if count < usize::try_from(EVENTS_PER_QUERY).unwrap_or(usize::MAX) {
                 self.flush_backlog();
                 return Ok(());
             }
@@ -204,24 +205,24 @@ impl Watcher {
     async fn read_page(&mut self, client: &Client) -> Result<usize, Error> {
         let query =
             "SELECT seq, kind, request, author FROM event WHERE seq > $1 ORDER BY seq LIMIT $2";
-        let steps = client
-            .query_typed(query, &[(&self.last_seq, Type::INT8), (&STEPS, Type::INT8)])
+        let events = client
+            .query_typed(query, &[(&self.last_seq, Type::INT8), (&EVENTS_PER_QUERY, Type::INT8)])
             .await?;
 
-        for step in &steps {
-            self.last_seq = Some(step.try_get(0)?);
-            let author: i64 = step.try_get(3)?;
+        for event in &events {
+            self.last_seq = Some(event.try_get(0)?);
+            let author: i64 = event.try_get(3)?;
             if author == self.number {
                 continue;
             }
-            let request: Option<Vec<u8>> = step.try_get(2)?;
+            let request: Option<Vec<u8>> = event.try_get(2)?;
             let request = request.and_then(|id| <[u8; 32]>::try_from(id).ok());
             self.backlog.push_back(News::Step {
-                kind: step.try_get(1)?,
+                kind: event.try_get(1)?,
                 request: request.map(RequestId::from_bytes),
             });
         }
-        Ok(steps.len())
+        Ok(events.len())
     }
 
     /// Sends this coordinator's heartbeat and checks which others are alive.
@@ -240,14 +241,14 @@ impl Watcher {
             others.iter().map(|row| row.try_get(0)).collect()
         })?;
 
-        let leads = alive.first().is_none_or(|first| *first > self.number);
-        self.is_leader.store(leads, Ordering::Relaxed);
-        let is_gone = !self.alive.is_subset(&alive);
+        let is_leader = alive.first().is_none_or(|first| *first > self.number);
+        self.is_leader.store(is_leader, Ordering::Relaxed);
+        let has_lost_peer = !self.alive.is_subset(&alive);
         self.alive = alive;
         self.last_heartbeat = Instant::now();
-        if is_gone {
+        if has_lost_peer {
             // Report the departure after that coordinator's last events.
-            self.read_steps(connection)?;
+            self.read_events(connection)?;
             self.backlog.push_back(News::Gone);
             self.flush_backlog();
         }

@@ -1,4 +1,5 @@
-//! Queues the statements of a transaction, and confines the failure of one to its job.
+//! Queues the statements of a transaction, and confines the failure of one to its *job*:
+//! the store step that queued it, which has a savepoint of its own.
 //!
 //! No job sees a reply before all earlier statements are known to have succeeded. After an error,
 //! PostgreSQL refuses every statement, so the failed job's savepoint is still the newest. The

@@ -40,8 +40,8 @@ fn no_list_reads_or_sorts_a_whole_table() {
         [
             lifecycle::ORDERS,
             event_table::ROWS,
-            archive::ENDED,
-            archive::FORGOTTEN,
+            archive::ARCHIVABLE,
+            archive::DELETABLE,
             balances::FUNDED,
         ]
         .map(str::to_owned),

@@ -6,7 +6,7 @@
 use quorate_proto::books::{MAX_PAGE_BYTES, SignedAmount};
 use sha2::{Digest as _, Sha256};
 
-use super::{Row, StoreError, hashes, pages::bound};
+use super::{Row, StoreError, hashes, pages::clamped};
 
 pub(in crate::store) mod append;
 pub(in crate::store) mod balances;
@@ -34,7 +34,7 @@ const UNREADABLE: StoreError = StoreError::Damaged("a stored part of the books c
 
 /// Returns the number of a page's first row.
 fn first_row(page: u64) -> i64 {
-    bound(page.saturating_mul(PAGE_ROWS))
+    clamped(page.saturating_mul(PAGE_ROWS))
 }
 
 /// Returns the start of a time's UTC day.

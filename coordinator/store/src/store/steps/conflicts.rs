@@ -1,16 +1,14 @@
 //! Records the nonces and outpoints of every request, and finds the requests that share one.
 //!
-//! Unlike `held`, these rows do not expire: a signed transaction stays valid on its chain.
+//! Unlike those of the ledger's table `held`, these rows do not expire: a signed transaction stays
+//! valid on its chain.
 
 use std::cmp::Reverse;
 
-use super::{Database, RequestId, Row, StoreError, params};
-use crate::{
-    state::State,
-    store::{
-        lists::ListCursor,
-        versions::{ConflictQuery, ConflictingRequest, SignatureStatus},
-    },
+use super::{Database, RequestId, Row, StoreError, params, take_state};
+use crate::store::{
+    lists::ListCursor,
+    versions::{ConflictQuery, ConflictingRequest, SignatureStatus},
 };
 
 /// Maximum number of conflicting requests that are read for one request.
@@ -20,7 +18,7 @@ const MAX_CONFLICTS: usize = 32;
 pub(super) fn count(db: &dyn Database, id: RequestId) -> Result<usize, StoreError> {
     let sql = "SELECT count(*) FROM request_conflict WHERE request = ?";
     let row = db.row(sql, params![id.as_bytes()])?;
-    let count = row.ok_or(StoreError::NotFound)?.count(0)?;
+    let count = row.ok_or(StoreError::NotFound)?.take_u64(0)?;
     Ok(usize::try_from(count).unwrap_or(usize::MAX))
 }
 
@@ -38,8 +36,9 @@ pub(super) fn record(
     Ok(())
 }
 
-/// Selects the requests other than `?1` that use one of `keys`. `held` adds those that a
-/// coordinator of an earlier build has reserved in a shared database.
+/// Selects the requests other than `?1` that use one of `keys`: signed ones first, and last those
+/// that ended unsigned. `held` adds those that a coordinator of an earlier build has reserved in a
+/// shared database. The last column is nonzero if the request is debited.
 fn statement(keys: &str) -> String {
     format!(
         "SELECT id, state, created_ms, rowid, (SELECT count(*) FROM spent WHERE spent.request = request.id) \
@@ -77,11 +76,10 @@ pub(super) fn find(
 }
 
 fn read(mut row: Row) -> Result<ConflictingRequest, StoreError> {
-    let state = State::parse(&row.take::<String>(1)?);
-    let state = state.ok_or(StoreError::Damaged("a state is unknown"))?;
+    let state = take_state(&mut row, 1)?;
     Ok(ConflictingRequest {
         id: row.take(0)?,
-        place: ListCursor { created_ms: row.count(2)?, number: row.count(3)? },
+        place: ListCursor { created_ms: row.take_u64(2)?, number: row.take_u64(3)? },
         signature: SignatureStatus::of(state, row.take(4)?),
     })
 }

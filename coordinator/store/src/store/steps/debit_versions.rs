@@ -1,7 +1,8 @@
 //! Counts the versions of one payment once in sums over the ledger.
 //!
-//! The ledger debits every request. Requests that share a version are also listed in
-//! `debit_version`, so correcting a sum reads only the replacements in its window.
+//! Requests of which the chain confirms at most one have the same `version`: the digest of a conflict
+//! key. The ledger debits each of them. They are also listed in `debit_version`, so correcting a sum
+//! reads only the replacements in its window. `held` has the latest request of each conflict key.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,8 @@ use super::{
     to_sql,
 };
 
-/// Lists a request and its predecessor, if it has one. Call it before the request updates `held`.
+/// Lists a request and its predecessor. A request stays unlisted while no other has its version.
+/// Call it before the request updates `held`.
 pub(super) fn record(
     db: &dyn Database,
     id: RequestId,
@@ -54,7 +56,7 @@ impl View<'_> {
         let mut total = self.window(scope, since_ms)?;
         let mut largest: BTreeMap<[u8; 32], Amount> = BTreeMap::new();
         for (version, amount) in self.versioned_debits(scope, own_version, since_ms)? {
-            let excess = if Some(version) == own_version {
+            let uncounted = if Some(version) == own_version {
                 amount
             } else if let Some(known) = largest.get_mut(&version) {
                 let smaller = amount.min(*known);
@@ -64,7 +66,7 @@ impl View<'_> {
                 largest.insert(version, amount);
                 continue;
             };
-            total.sum = total.sum.saturating_sub(excess);
+            total.sum = total.sum.saturating_sub(uncounted);
             total.count = total.count.saturating_sub(1);
         }
         Ok(total)

@@ -2,7 +2,7 @@
 //!
 //! `spent` maps the digest of the raw bytes to the first request for them. Unsigned Ethereum bytes
 //! do not contain their sender, so such a request also gets a row under a digest that covers it.
-//! Earlier releases wrote only the first kind of row.
+//! Earlier releases wrote only the first kind of row. `uses` are a request's conflict keys.
 
 use quorate_policy::{
     conflict::{ConflictKey, account_nonce},

@@ -6,12 +6,14 @@ use sha2::{Digest as _, Sha256};
 
 use super::{Database, EventRow, RequestId, StoreError, from_sql, params, to_sql};
 
+const BROKEN_CHAIN: StoreError = StoreError::Damaged("the hash chain of the event table is broken");
+
 /// Selects events, oldest first.
 pub(in crate::store) const ROWS: &str =
     "SELECT seq, at_ms, kind, request, detail, hash FROM event WHERE seq > ? ORDER BY seq LIMIT ?";
 
 /// Number and hash of the last row that was archived; zeros if none was.
-pub(super) fn cut_at(db: &dyn Database) -> Result<(i64, [u8; 32]), StoreError> {
+pub(super) fn last_archived(db: &dyn Database) -> Result<(i64, [u8; 32]), StoreError> {
     match db.row("SELECT seq, hash FROM trail_cut", params![])? {
         Some(mut row) => Ok((row.take(0)?, row.take(1)?)),
         None => Ok((0, [0; 32])),
@@ -35,7 +37,7 @@ pub(super) fn append(
 ) -> Result<(), StoreError> {
     let (last_seq, last_hash): (i64, [u8; 32]) = match db.last_row(LAST)? {
         Some(mut row) => (row.take(0)?, row.take(1)?),
-        None => cut_at(db)?,
+        None => last_archived(db)?,
     };
 
     let seq = from_sql(last_seq)?.saturating_add(1);
@@ -78,21 +80,22 @@ fn chain(
     hash.finalize().into()
 }
 
+fn hash_at(db: &dyn Database, seq: i64) -> Result<Option<[u8; 32]>, StoreError> {
+    let row = db.row("SELECT hash FROM event WHERE seq = ?", params![seq])?;
+    row.map(|mut row| row.take(0)).transpose()
+}
+
 /// Rows after `after`, each checked against the one before it.
 pub(super) fn list(db: &dyn Database, after: u64, limit: u32) -> Result<Vec<EventRow>, StoreError> {
-    let (cut, cut_hash) = cut_at(db)?;
-    let after = to_sql(after)?.max(cut);
-    let before = db.row("SELECT hash FROM event WHERE seq = ?", params![after])?;
-    let mut before = match before {
-        Some(mut row) => row.take(0)?,
-        None => cut_hash,
-    };
+    let (archived_seq, archived_hash) = last_archived(db)?;
+    let after = to_sql(after)?.max(archived_seq);
+    let mut before = hash_at(db, after)?.unwrap_or(archived_hash);
 
     let mut events = Vec::new();
     for mut row in db.rows(ROWS, params![after, limit])? {
         let event = EventRow {
-            seq: row.count(0)?,
-            at_ms: row.count(1)?,
+            seq: row.take_u64(0)?,
+            at_ms: row.take_u64(1)?,
             kind: row.take(2)?,
             request: row.take(3)?,
             detail: row.take(4)?,
@@ -108,7 +111,7 @@ pub(super) fn list(db: &dyn Database, after: u64, limit: u32) -> Result<Vec<Even
             &event.detail,
         );
         if expected != event.hash {
-            return Err(StoreError::Damaged("the hash chain of the event table is broken"));
+            return Err(BROKEN_CHAIN);
         }
         before = event.hash;
         events.push(event);
@@ -119,10 +122,8 @@ pub(super) fn list(db: &dyn Database, after: u64, limit: u32) -> Result<Vec<Even
 /// Deletes the rows up to `last` and records that as an event.
 pub(super) fn cut(db: &dyn Database, last: &EventRow, now_ms: u64) -> Result<(), StoreError> {
     let seq = to_sql(last.seq)?;
-    let found = db.row("SELECT hash FROM event WHERE seq = ?", params![seq])?;
-    let found: [u8; 32] = found.ok_or(StoreError::NotFound)?.take(0)?;
-    if found != last.hash {
-        return Err(StoreError::Damaged("the hash chain of the event table is broken"));
+    if hash_at(db, seq)?.ok_or(StoreError::NotFound)? != last.hash {
+        return Err(BROKEN_CHAIN);
     }
     db.change("DELETE FROM event WHERE seq <= ?", params![seq])?;
     db.run("DELETE FROM trail_cut")?;

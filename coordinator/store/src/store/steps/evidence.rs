@@ -34,7 +34,7 @@ pub(super) fn failed_sets(db: &dyn Database) -> Result<Vec<FailedSet>, StoreErro
         Ok(FailedSet {
             signers: signers.map_err(|_| StoreError::Damaged("a signer set cannot be decoded"))?,
             failures: row.take(1)?,
-            at_ms: row.count(2)?,
+            at_ms: row.take_u64(2)?,
         })
     };
     rows.into_iter().map(set).collect()
@@ -64,7 +64,7 @@ pub(super) fn all(db: &dyn Database) -> Result<Vec<EvidenceRow>, StoreError> {
     let evidence = |mut row: Row| {
         Ok(EvidenceRow {
             node: row.take(0)?,
-            at_ms: row.count(1)?,
+            at_ms: row.take_u64(1)?,
             request: row.take(2)?,
             evidence: row.take(3)?,
             fault: row.take(4)?,

@@ -1,4 +1,7 @@
 //! Stores policies, governance actions, and the history of the cluster's nodes.
+//!
+//! The table `policy` also has the records that change the address book. An *acceptance* is an
+//! encoded [`Acceptance`](quorate_policy::records::Acceptance), or empty if there is none.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +11,9 @@ use quorate_proto::v1;
 use serde_json::json;
 
 use super::{
-    Database, OrderRow, PolicyRow, Row, StoreError, event_table, params, parse_nodes, to_sql,
+    Database, OrderRow, PolicyRow, Row, StoreError, UNDECODABLE, event_table, params, parse_nodes,
+    to_sql,
 };
-
-const UNREADABLE: StoreError = StoreError::Damaged("a stored message cannot be decoded");
 
 /// The column `install`. Earlier releases read it as [`v1::InstallPolicy`] and skip the acceptance,
 /// so they can share a database with this one.
@@ -70,7 +72,7 @@ pub(super) fn add_policy(
     )?;
 
     // The new policy may bring back a limit whose counter missed the spending in between, so mark
-    // all totals as incomplete.
+    // all totals as incomplete: `meter` has the times since which they are complete.
     if address_kind.is_none() {
         db.run("DELETE FROM meter")?;
     }
@@ -81,24 +83,23 @@ pub(super) fn add_policy(
 
 pub(super) fn node_sets(
     db: &dyn Database,
-    today: BTreeSet<u16>,
+    current: BTreeSet<u16>,
     now_ms: u64,
 ) -> Result<Vec<(u64, BTreeSet<u16>)>, StoreError> {
     let mut sets: Vec<(u64, BTreeSet<u16>)> = Vec::new();
     for mut row in db.rows("SELECT from_ms, nodes FROM node_set ORDER BY from_ms", params![])? {
         let nodes = parse_nodes(&row.take::<String>(1)?)?;
-        sets.push((row.count(0)?, nodes.into_iter().collect()));
+        sets.push((row.take_u64(0)?, nodes.into_iter().collect()));
     }
 
-    if sets.last().is_none_or(|(_, last)| *last != today) {
+    if sets.last().is_none_or(|(_, last)| *last != current) {
         // The first recorded set applies from time zero.
-        let next = |(last, _): &(u64, _)| now_ms.max(last.saturating_add(1));
-        let from_ms = sets.last().map_or(0, next);
+        let from_ms = sets.last().map_or(0, |(last_ms, _)| now_ms.max(last_ms.saturating_add(1)));
         db.change(
             "INSERT INTO node_set (from_ms, nodes) VALUES (?, ?)",
-            params![to_sql(from_ms)?, json!(today).to_string()],
+            params![to_sql(from_ms)?, json!(current).to_string()],
         )?;
-        sets.push((from_ms, today));
+        sets.push((from_ms, current));
     }
     Ok(sets)
 }
@@ -107,13 +108,13 @@ pub(super) fn policies(db: &dyn Database) -> Result<Vec<(PolicyRow, Bytes)>, Sto
     let rows =
         db.rows("SELECT version, hash, install, installed_ms FROM policy ORDER BY seq", params![])?;
     let policy = |mut row: Row| {
-        let install = StoredPolicy::decode(row.take::<Bytes>(2)?).map_err(|_| UNREADABLE)?;
+        let install = StoredPolicy::decode(row.take::<Bytes>(2)?).map_err(|_| UNDECODABLE)?;
         let policy = PolicyRow {
-            version: row.count(0)?,
+            version: row.take_u64(0)?,
             hash: row.take(1)?,
             document: install.document,
             signatures: install.signatures,
-            installed_ms: row.count(3)?,
+            installed_ms: row.take_u64(3)?,
         };
         Ok((policy, install.acceptance))
     };
@@ -134,9 +135,9 @@ pub(super) fn orders(db: &dyn Database) -> Result<Vec<OrderRow>, StoreError> {
     let rows =
         db.rows("SELECT accepted_ms, body, state FROM person_order ORDER BY seq", params![])?;
     let order = |mut row: Row| {
-        let order = v1::GovernanceAction::decode(row.take::<Bytes>(1)?).map_err(|_| UNREADABLE)?;
+        let order = v1::GovernanceAction::decode(row.take::<Bytes>(1)?).map_err(|_| UNDECODABLE)?;
         Ok(OrderRow {
-            accepted_ms: row.count(0)?,
+            accepted_ms: row.take_u64(0)?,
             statements: order.statements,
             state: row.take(2)?,
         })

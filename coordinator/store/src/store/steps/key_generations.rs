@@ -111,7 +111,7 @@ fn read_key(db: &dyn Database, mut row: Row) -> Result<KeyRow, StoreError> {
         scheme: row.take(2)?,
         threshold: row.take(3)?,
         stage: stage_of(&row.take::<String>(4)?)?,
-        created_ms: row.count(5)?,
+        created_ms: row.take_u64(5)?,
         package: row.take(6)?,
         parts: parts(db, &request_id)?,
         nodes: parse_nodes(&row.take::<String>(7)?)?,

@@ -2,6 +2,9 @@
 //!
 //! The debits of each *scope*, such as one wallet's asset, are numbered by `seq` and carry a running
 //! `total`. The sum of a window therefore takes only its first and last rows.
+//!
+//! A debited request also *holds* its conflict keys, such as a nonce or an outpoint, for as long as
+//! it can be signed. The table `held` lists them, with the digest of the key as `name`.
 
 use core::cell::RefCell;
 use std::collections::BTreeMap;
@@ -30,20 +33,18 @@ pub(super) struct View<'c> {
     pub(super) is_new: bool,
     /// Whether it is a transfer whose own attempt already counts against the limits.
     pub(super) has_reserved_attempt: bool,
-    /// The judge's split of the request.
-    pub(super) plan: RefCell<Option<Plan>>,
-    /// The request that this one replaces, if the judge looked it up.
-    pub(super) replaces: RefCell<Option<RequestId>>,
-    /// The digests of the request's conflict keys, as the judge has reported them.
-    pub(super) conflict_keys: RefCell<Vec<[u8; 32]>>,
+    pub(super) findings: RefCell<Findings>,
     failure: RefCell<Option<StoreError>>,
 }
 
-/// The facts that a judge has left in a [`View`].
+/// The facts that a judge leaves in a [`View`], in addition to the decision that it returns.
+#[derive(Default)]
 pub(super) struct Findings {
-    pub(super) is_new: bool,
+    /// The split of the request among the quota holders.
     pub(super) plan: Option<Plan>,
+    /// The request that this one replaces, if the judge looked it up.
     pub(super) replaces: Option<RequestId>,
+    /// The digests of the request's conflict keys.
     pub(super) conflict_keys: Vec<[u8; 32]>,
 }
 
@@ -68,16 +69,14 @@ impl WindowTotal {
 const UNKNOWN_REQUEST: RequestId = RequestId::from_bytes([0; 32]);
 
 impl<'c> View<'c> {
-    pub(super) const fn new(db: &'c dyn Database, own: RequestId) -> Self {
+    pub(super) fn new(db: &'c dyn Database, own: RequestId) -> Self {
         Self {
             db,
             reads: ReadCache::new(db),
             own,
             is_new: false,
             has_reserved_attempt: false,
-            plan: RefCell::new(None),
-            replaces: RefCell::new(None),
-            conflict_keys: RefCell::new(Vec::new()),
+            findings: RefCell::default(),
             failure: RefCell::new(None),
         }
     }
@@ -92,15 +91,10 @@ impl<'c> View<'c> {
 
     /// Returns the judge's findings, or the first error that occurred while the view was used.
     pub(super) fn finish(self) -> Result<Findings, StoreError> {
-        if let Some(error) = self.failure.into_inner() {
-            return Err(error);
+        match self.failure.into_inner() {
+            Some(error) => Err(error),
+            None => Ok(self.findings.into_inner()),
         }
-        Ok(Findings {
-            is_new: self.is_new,
-            plan: self.plan.into_inner(),
-            replaces: self.replaces.into_inner(),
-            conflict_keys: self.conflict_keys.into_inner(),
-        })
     }
 
     /// Returns `fallback` in place of an error, which a judge cannot handle, and keeps the error.
@@ -129,10 +123,10 @@ impl<'c> View<'c> {
             return Ok(WindowTotal { sum: Amount::ZERO, count: 0 });
         };
 
-        let first_seq = first.count(0)?;
+        let first_seq = first.take_u64(0)?;
         let first_amount = first.take(1)?;
-        let before = minus(first.take(2)?, first_amount)?;
-        let mut sum = minus(last.total, before)?;
+        let total_before = minus(first.take(2)?, first_amount)?;
+        let mut sum = minus(last.total, total_before)?;
         let mut count = last.seq.saturating_add(1).checked_sub(first_seq).ok_or(BACKWARDS)?;
         if self.is_new {
             return Ok(WindowTotal { sum, count });
@@ -160,7 +154,7 @@ impl<'c> View<'c> {
         let Some(mut held) = self.reads.row(self.held_query(name))? else {
             return Ok(None);
         };
-        if is_held(held.count(1)?, now_ms) {
+        if is_held(held.take_u64(1)?, now_ms) {
             Ok(Some(Holder { id: held.take(0)?, version: held.take(2)? }))
         } else {
             Ok(None)
@@ -207,7 +201,7 @@ impl LastDebit {
         let Some(mut row) = rows.pop() else {
             return Ok(Self { seq: 0, at_ms: 0, total: Amount::ZERO });
         };
-        Ok(Self { seq: row.count(0)?, at_ms: row.count(1)?, total: row.take(2)? })
+        Ok(Self { seq: row.take_u64(0)?, at_ms: row.take_u64(1)?, total: row.take(2)? })
     }
 }
 
@@ -261,6 +255,7 @@ impl<'db> NewDebits<'db> {
             let last = last.wait()?;
             let total = match last.total.checked_add(amount) {
                 Some(total) => total,
+                // Earlier releases recorded whole amounts, which can have used up the range.
                 None => legacy::cap_debits(db, &scope)?.saturating_add(amount),
             };
 
@@ -290,6 +285,11 @@ pub(super) fn undo(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
         db.change("DELETE FROM debit WHERE scope = ? AND seq = ?", params![scope, seq])?;
         close_gap(db, &scope, seq, row.take(2)?)?;
     }
+    release_transaction(db, id)
+}
+
+/// Lets other requests use a request's transaction and conflict keys, and deletes its version.
+pub(super) fn release_transaction(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     for sql in [
         "DELETE FROM spent WHERE request = ?",
         "DELETE FROM held WHERE request = ?",

@@ -1,4 +1,5 @@
-//! Stores sharings, key operations and drained nodes.
+//! Stores key operations (*orders*), drained nodes, and *sharings*: the certificates of the shares
+//! that a refresh or reshare has made.
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_proto::v1;
@@ -27,8 +28,8 @@ pub(super) fn put_order(db: &dyn Database, row: &KeyOrderRow) -> Result<(), Stor
         ],
     )?;
 
-    let is_known = known.is_some_and(|known| {
-        let known = known.status;
+    // Only a new state or a new signature is an event.
+    let is_known = known.is_some_and(|KeyOrderRow { status: known, .. }| {
         known.state == status.state && known.statements.len() == status.statements.len()
     });
     if is_known {
@@ -88,7 +89,7 @@ pub(super) fn sharings(db: &dyn Database) -> Result<Vec<SharingRow>, StoreError>
             epoch: row.take(1)?,
             attempt: row.take(2)?,
             certificate: row.take(3)?,
-            at_ms: row.count(4)?,
+            at_ms: row.take_u64(4)?,
         })
     };
     rows.into_iter().map(sharing).collect()
@@ -100,18 +101,14 @@ pub(super) fn set_drained(
     drained: bool,
     now_ms: u64,
 ) -> Result<(), StoreError> {
-    let changed = if drained {
-        db.change_counted(
-            "INSERT INTO drained (node) VALUES (?) ON CONFLICT DO NOTHING",
-            params![node],
-        )?
+    let (sql, kind) = if drained {
+        ("INSERT INTO drained (node) VALUES (?) ON CONFLICT DO NOTHING", "node-drained")
     } else {
-        db.change_counted("DELETE FROM drained WHERE node = ?", params![node])?
+        ("DELETE FROM drained WHERE node = ?", "node-resumed")
     };
-    if changed.wait()? == 0 {
+    if db.change_counted(sql, params![node])?.wait()? == 0 {
         return Ok(());
     }
-    let kind = if drained { "node-drained" } else { "node-resumed" };
     event_table::append(db, kind, None, &json!({ "node": node }), now_ms)
 }
 

@@ -4,7 +4,7 @@ use prost::Message as _;
 
 use super::{
     Database, StoreError, params,
-    requests::{COLUMNS, read_shown},
+    requests::{COLUMNS, read_without_receipts},
 };
 use crate::{
     state::State,
@@ -28,7 +28,8 @@ pub(super) const fn index(wallet: bool, state: bool) -> &'static str {
 }
 
 /// Builds the list query, newest first. It names its index, so that SQLite refuses a plan that
-/// reads more. Attempts are listed with their transfers instead.
+/// reads more. Attempts are listed with their transfers instead. The parameters are the earliest
+/// time, the cursor (two), the limit, and then the filters.
 pub(in crate::store) fn statement(wallet: bool, state: bool) -> String {
     let index = index(wallet, state);
     let filter = match (wallet, state) {
@@ -45,7 +46,7 @@ pub(in crate::store) fn statement(wallet: bool, state: bool) -> String {
 }
 
 /// Clamps a value to the largest time or number that a row can have.
-pub(super) fn bound(value: u64) -> i64 {
+pub(super) fn clamped(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
@@ -56,23 +57,23 @@ pub(super) fn page(db: &dyn Database, query: &Query) -> Result<Page, StoreError>
     let sql = statement(query.wallet.is_some(), query.state.is_some());
     let state = query.state.map(State::as_str);
     let limit = usize::try_from(query.limit).unwrap_or(usize::MAX);
+    let from_ms = clamped(query.from_ms);
 
     let mut page = Page::default();
     let mut bytes_left = query.bytes;
     let mut last = None;
     loop {
-        let from_ms = bound(query.from_ms);
-        let created_ms = bound(next.created_ms);
-        let number = bound(next.number);
+        let created_ms = clamped(next.created_ms);
+        let number = clamped(next.number);
         let mut values = params![from_ms, created_ms, number, CHUNK].to_vec();
         values.extend(query.wallet.as_ref().map(AsParam::param));
         values.extend(state.as_ref().map(AsParam::param));
         let rows = db.rows(&sql, &values)?;
 
-        let is_last = rows.len() < usize::from(CHUNK);
+        let is_last_chunk = rows.len() < usize::from(CHUNK);
         for mut row in rows {
-            let number = row.count(12)?;
-            let record = read_shown(db, row)?;
+            let number = row.take_u64(12)?;
+            let record = read_without_receipts(db, row)?;
             let size = record.status.encoded_len();
             let is_too_large = last.is_some() && size > bytes_left;
             if is_too_large || page.requests.len() >= limit {
@@ -85,7 +86,7 @@ pub(super) fn page(db: &dyn Database, query: &Query) -> Result<Page, StoreError>
             bytes_left = bytes_left.saturating_sub(size);
             page.requests.push(record.status);
         }
-        if is_last {
+        if is_last_chunk {
             return Ok(page);
         }
     }

@@ -1,4 +1,4 @@
-//! Stores proposals and statements that await their quorum.
+//! Stores proposals, and the signed statements (*consents*) that await their quorum.
 
 use super::{Database, Row, StoreError, params, to_sql};
 use crate::store::proposals::{Consent, PER_AUTHOR, Proposal, Step};
@@ -43,11 +43,12 @@ fn propose(db: &dyn Database, proposal: &Proposal, text: &str) -> Result<(), Sto
         });
     }
 
+    let Proposal { id, base, author, invitee, loosens, expires_ms } = proposal;
     db.change(
-                "INSERT INTO proposal (id, base, author, invitee, loosens, expires_ms, document) VALUES (?, ?, ?, ?, ?, ?, ?) \
-                 ON CONFLICT (id) DO NOTHING",
-                params![proposal.id, proposal.base, proposal.author, proposal.invitee, proposal.loosens, to_sql(proposal.expires_ms)?, text],
-            )
+        "INSERT INTO proposal (id, base, author, invitee, loosens, expires_ms, document) VALUES (?, ?, ?, ?, ?, ?, ?) \
+         ON CONFLICT (id) DO NOTHING",
+        params![id, base, author, invitee, loosens, to_sql(*expires_ms)?, text],
+    )
 }
 
 fn forget(db: &dyn Database, id: &[u8; 32]) -> Result<(), StoreError> {
@@ -67,7 +68,7 @@ pub(super) fn open(
             author: row.take(1)?,
             invitee: row.take(2)?,
             loosens: row.take(3)?,
-            expires_ms: row.count(4)?,
+            expires_ms: row.take_u64(4)?,
         })
     };
     let consent = |mut row: Row| {
@@ -75,7 +76,7 @@ pub(super) fn open(
             subject: row.take(0)?,
             person: row.take(1)?,
             statement: row.take(2)?,
-            expires_ms: row.count(3)?,
+            expires_ms: row.take_u64(3)?,
         })
     };
 

@@ -1,4 +1,7 @@
 //! Refunds or finalises the debits and quota reservations of a finished request.
+//!
+//! A request that fails after nodes were asked to sign may have been signed, so it keeps counting.
+//! The table `owed` lists it until the nodes have committed that they did not sign.
 
 use std::collections::BTreeMap;
 
@@ -51,8 +54,7 @@ fn is_outstanding(db: &dyn Database, id: RequestId) -> Result<bool, StoreError> 
     exists(db, "SELECT 1 FROM owed WHERE request = ?", params![id.as_bytes()])
 }
 
-/// Ends the wait for a request's refund.
-fn close(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
+fn end_wait(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     db.change("DELETE FROM owed WHERE request = ?", params![id.as_bytes()])?;
     reservations::settle(db, id)
 }
@@ -69,19 +71,20 @@ pub(super) fn refund(
     }
 
     ledger::undo(db, id)?;
-    let mut free = vec![EVERYBODY];
+    let mut nodes = vec![EVERYBODY];
     for (node, until_ms) in kept {
+        // Zero means that the node keeps no reservation.
         if *until_ms == 0 {
-            free.push(*node);
+            nodes.push(*node);
         }
     }
-    reservations::unreserve(db, id, Some(&free))?;
+    reservations::unreserve(db, id, Some(&nodes))?;
 
     let is_complete = reservations::nodes(db, id)?.iter().all(|node| kept.contains_key(node));
     let mut record = requests::load(db, id)?;
     if is_complete {
         record.status.booked_until_ms = kept.values().copied().max().unwrap_or_default();
-        close(db, id)?;
+        end_wait(db, id)?;
     }
     requests::save(db, &mut record, now_ms)?;
 
@@ -97,6 +100,6 @@ pub(super) fn forfeit(db: &dyn Database, id: RequestId, now_ms: u64) -> Result<(
     if !is_outstanding(db, id)? {
         return Ok(());
     }
-    close(db, id)?;
+    end_wait(db, id)?;
     event_table::append(db, "keep", Some(id), &json!({}), now_ms)
 }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 pub(super) use self::{
     judging::{divide, weigh},
-    loading::{COLUMNS, ask_shown, live, load, load_shown, read_shown},
+    loading::{COLUMNS, ask_without_receipts, live, load, read_without_receipts},
     saving::{delete, save},
 };
 use super::{
@@ -61,7 +61,7 @@ pub(in crate::store) fn submit(
             StoreError::Archived { state } => StoreError::Used { existing, state },
             other => other,
         })?;
-        if was_frozen_out(&record) {
+        if is_denied_only_by_freeze(&record) {
             // No node has seen it, and the event table keeps a record of the submission.
             delete(db, existing)?;
             return submit(db, new, amount_text, judge, reach, now_ms);
@@ -89,9 +89,9 @@ pub(in crate::store) fn submit(
     }
 
     // Most requests go straight to signing. Inserted in that state, they enter each index once.
-    let expected =
+    let inserted_state =
         if payload.is_none() && reach == Reach::Sign { State::Signing } else { State::Announced };
-    saving::insert(db, &row, expected)?;
+    saving::insert(db, &row, inserted_state)?;
 
     let verdict = judging::evaluate(view, judge, None, now_ms)?;
     let decision = &verdict.judgement.decision;
@@ -107,7 +107,7 @@ pub(in crate::store) fn submit(
     }
 
     let mut decided = judging::apply(db, row, payload, verdict, reach, now_ms)?;
-    if decided.record.state != expected {
+    if decided.record.state != inserted_state {
         save(db, &mut decided.record, now_ms)?;
     } else if decided.changed {
         saving::save_detail(db, &mut decided.record)?;
@@ -215,6 +215,7 @@ pub(super) fn advance(db: &dyn Database, id: RequestId, step: Move) -> Result<Re
     if matches!(record.state, State::Reserved | State::Signing) {
         ownership.wait()?;
     } else if stopping::intercept(db, &mut record, payload, step.event, step.now_ms)? {
+        // The rules of transfers have handled the event, in place of the usual transition.
         save(db, &mut record, step.now_ms)?;
         transfers::on_request_changed(db, &record, payload, step.now_ms)?;
         return Ok(record);
@@ -295,21 +296,17 @@ pub(super) fn holder_of_key(
     db: &dyn Database,
     key: &IdempotencyKey,
 ) -> Result<Option<RequestId>, StoreError> {
-    let row = db.row(
-        "SELECT id FROM request WHERE initiator = ? AND idempotency_key = ?",
-        params![key.initiator, key.key],
-    )?;
-    row.map(|mut row| row.take(0)).transpose()
+    let sql = "SELECT id FROM request WHERE initiator = ? AND idempotency_key = ?";
+    db.row(sql, params![key.initiator, key.key])?.map(|mut row| row.take(0)).transpose()
 }
 
-/// Returns whether a request was refused solely because of a freeze.
-pub(super) fn was_frozen_out(record: &Record) -> bool {
+pub(super) fn is_denied_only_by_freeze(record: &Record) -> bool {
     let reasons = &record.status.reasons;
     let frozen = |reason: &v1::Reason| reason.code == Code::Frozen.as_str();
     record.state == State::Denied && !reasons.is_empty() && reasons.iter().all(frozen)
 }
 
-/// Asks whether the number of live requests has reached its bound.
+/// Asks whether the number of live requests has reached its bound; `usize::MAX` is no bound.
 fn ask_is_full(db: &dyn Database, bound: usize) -> Result<Deferred<'_, bool>, StoreError> {
     if bound == usize::MAX {
         return Ok(Deferred::ready(false));
@@ -318,7 +315,7 @@ fn ask_is_full(db: &dyn Database, bound: usize) -> Result<Deferred<'_, bool>, St
         "SELECT count(*) FROM request WHERE state IN ('announced', 'approved', 'reserved', 'signing')",
         params![],
     )?;
-    Ok(row.and_then(move |row| Ok(row.ok_or(StoreError::NotFound)?.count(0)? >= bound as u64)))
+    Ok(row.and_then(move |row| Ok(row.ok_or(StoreError::NotFound)?.take_u64(0)? >= bound as u64)))
 }
 
 pub(super) fn add_receipt(

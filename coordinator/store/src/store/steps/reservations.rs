@@ -3,6 +3,9 @@
 //! The table `booked` has the rows, and `booked_sum` the totals. In both, `meter` is the digest of a
 //! limit counter, and `part` a quota share. The *versions* of a payment count once, with the largest
 //! share; a request without other versions has its own id as its version.
+//!
+//! The table `meter` has the time since which a counter's totals are complete, and `keeper` the
+//! start of each node's known history. The node number [`EVERYBODY`] stands for the whole amount.
 
 use std::collections::BTreeMap;
 
@@ -39,8 +42,8 @@ impl Entry {
     /// Reads a row of node, start time, end time and quota share.
     fn read(row: &mut Row) -> Result<(u16, Self), StoreError> {
         let entry = Self {
-            at_ms: row.count(1)?,
-            until_ms: row.count(2)?,
+            at_ms: row.take_u64(1)?,
+            until_ms: row.take_u64(2)?,
             share: QuotaShare::from_be_bytes(row.take(3)?),
         };
         Ok((row.take(0)?, entry))
@@ -110,11 +113,6 @@ impl TotalKey {
         )
     }
 
-    fn add(self, db: &dyn Database, entry: Entry) -> Result<(), StoreError> {
-        let share = self.ask_sum(db, entry.at_ms)?.wait()?.saturating_add(entry.share);
-        self.set(db, Entry { share, ..entry })
-    }
-
     /// Subtracts a quota share. A later report from the node may have moved it to another bucket,
     /// so any shortfall is taken from the nearest buckets.
     fn remove(self, db: &dyn Database, entry: Entry) -> Result<(), StoreError> {
@@ -150,7 +148,8 @@ impl TotalKey {
             self.remove(db, entry)?;
         }
         if let Some(entry) = after {
-            self.add(db, entry)?;
+            let share = self.ask_sum(db, entry.at_ms)?.wait()?.saturating_add(entry.share);
+            self.set(db, Entry { share, ..entry })?;
         }
         Ok(())
     }
@@ -196,8 +195,15 @@ impl<'db> Reservation<'db> {
             let parts = division.parts.iter().map(|(node, share)| (*node, *share));
             for (node, share) in parts.chain([whole]) {
                 let entry = Entry::new(&division.meter, now_ms, share);
+                let at_ms = to_sql(entry.at_ms)?;
+                let end_ms = to_sql(entry.until_ms)?;
+                let part = share.to_be_bytes();
+                db.change(
+                    RAISE,
+                    params![id.as_bytes(), counter, node, version, at_ms, end_ms, part],
+                )?;
+
                 let total_key = TotalKey { counter, node };
-                raise(db, id, total_key, &version, entry)?;
                 sums.insert(total_key, total_key.ask_sum(db, entry.at_ms)?);
             }
             let after = ask_counted(db, &version, &counter)?;
@@ -232,27 +238,6 @@ const RAISE: &str = "INSERT INTO booked (request, meter, node, version, at_ms, u
      at_ms = CASE WHEN excluded.at_ms > booked.at_ms THEN excluded.at_ms ELSE booked.at_ms END, \
      until_ms = CASE WHEN excluded.until_ms > booked.until_ms THEN excluded.until_ms ELSE booked.until_ms END, \
      part = CASE WHEN excluded.part > booked.part THEN excluded.part ELSE booked.part END";
-
-fn raise(
-    db: &dyn Database,
-    id: RequestId,
-    total_key: TotalKey,
-    version: &[u8; 32],
-    entry: Entry,
-) -> Result<(), StoreError> {
-    db.change(
-        RAISE,
-        params![
-            id.as_bytes(),
-            total_key.counter,
-            total_key.node,
-            version,
-            to_sql(entry.at_ms)?,
-            to_sql(entry.until_ms)?,
-            entry.share.to_be_bytes()
-        ],
-    )
-}
 
 /// Removes a request's reservations at these nodes, or at all nodes for `None`.
 pub(super) fn unreserve(
@@ -323,6 +308,7 @@ pub(super) fn learn(
         let mut entries: Vec<_> =
             sums.iter().map(|(at_ms, share)| Entry::new(counter, *at_ms, *share)).collect();
 
+        // The first condition on the state lets the query use the index of live requests.
         let planned = db.rows(
             "SELECT node, at_ms, booked.until_ms, part FROM request JOIN booked ON booked.request = request.id \
              WHERE request.state IN ('announced', 'approved', 'reserved', 'signing') AND request.state = 'reserved' \

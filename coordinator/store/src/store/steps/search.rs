@@ -3,10 +3,10 @@
 //! A search has several *ways* to match, each a set of conditions. A *place* is a position in the
 //! list of all requests.
 //!
-//! Each condition has an index. The index whose next entries reach furthest back is scanned in
-//! order, and the other conditions are looked up for each entry. One rare condition is therefore
-//! enough to search all payments at once. If all conditions are common but rarely hold together,
-//! the page is partial and returns a cursor.
+//! Each condition has an index. The one whose next entries reach furthest back, the *leader*, is
+//! scanned in order, and the other conditions are looked up for each entry. One rare condition is
+//! therefore enough to search all payments at once. If all conditions are common but rarely hold
+//! together, the page is partial and returns a cursor.
 
 use std::{collections::BTreeSet, rc::Rc};
 
@@ -32,7 +32,7 @@ use groups::Groups;
 use member::Member;
 
 /// Approximate maximum number of index entries read per page.
-const WORK: usize = 16_000;
+const MAX_ENTRIES: usize = 16_000;
 
 /// Forces index scans. With stale statistics, PostgreSQL would scan whole tables instead.
 fn insist_on_indexes(db: &dyn Database) -> Result<(), StoreError> {
@@ -58,16 +58,17 @@ pub(super) fn search(
     let oldest = start_of(search.from_ms.unwrap_or(0));
     let end = start_of(search.until_ms.unwrap_or(u64::MAX));
     let before = search.after.map_or(end, |after| after.min(end));
-    let from = oldest.max(index::reaches_back_to(db)?).min(before);
+    let from = oldest.max(index::progress(db)?.back_to).min(before);
     let mut range = CursorRange { from, before };
 
     let ways = ways::of(db, search, known)?;
     let conditions = ways.iter().map(Vec::len).sum();
-    let max_rows = WORK.checked_div(conditions).unwrap_or(WORK);
+    let max_rows = MAX_ENTRIES.checked_div(conditions).unwrap_or(MAX_ENTRIES);
     let limit = search.page_size();
     let mut places = BTreeSet::new();
     for way in &ways {
-        if let Some((from, leader)) = furthest(db, way, range, max_rows)? {
+        if let Some((from, leader)) = choose_leader(db, way, range, max_rows)? {
+            // The page covers only the part of the range that every way has scanned.
             range.from = from;
             places.extend(leader.places(db, way, range, limit.saturating_add(1))?);
         }
@@ -75,9 +76,9 @@ pub(super) fn search(
 
     let places: Vec<ListCursor> = places.range(range.from..).rev().copied().collect();
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let (requests, last) = shown::payments(db, places.get(..limit).unwrap_or(&places))?;
-    let next = if last != places.last().copied() {
-        last
+    let (requests, last_read) = shown::payments(db, places.get(..limit).unwrap_or(&places))?;
+    let next = if last_read != places.last().copied() {
+        last_read
     } else if range.from > oldest {
         // All matches are shown, but the scan has not reached the start of the period.
         Some(range.from)
@@ -158,8 +159,8 @@ fn matches_at(
     Ok(false)
 }
 
-/// Returns the condition whose next entries reach furthest back, and the position that they reach.
-fn furthest<'w>(
+/// Returns the position that the next entries of the leader reach, and the leader.
+fn choose_leader<'w>(
     db: &dyn Database,
     way: &'w [Condition],
     range: CursorRange,

@@ -28,7 +28,7 @@ pub(super) fn advance(
         let highest: u32 = known.take(0)?;
         if count <= highest {
             let is_retry = known.take::<Vec<u8>>(1)? == assertion.signature();
-            let seen_ms = known.count(2)?;
+            let seen_ms = known.take_u64(2)?;
             if is_retry || issued_ms.is_some_and(|issued_ms| issued_ms <= seen_ms) {
                 return Ok(true);
             }

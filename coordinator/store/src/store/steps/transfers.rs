@@ -121,7 +121,7 @@ fn ask(
     intents: Intents,
 ) -> Result<Deferred<'_, Option<TransferRecord>>, StoreError> {
     let row = db.ask_row(TRANSFER, params![id.as_bytes()])?;
-    let request = requests::ask_shown(db, id)?;
+    let request = requests::ask_without_receipts(db, id)?;
     let links = db.ask(LINKS, params![id.as_bytes(), intents == Intents::Include])?;
 
     Ok(row.and_then(|row| match row {
@@ -143,7 +143,7 @@ fn decode(
         state: TransferState::parse(&row.take::<String>(4)?).ok_or(UNREADABLE)?,
         payment: TransferIntent::decode(&signed.intent().raw_tx).map_err(|_| UNREADABLE)?,
         signed,
-        updated_ms: row.count(5)?,
+        updated_ms: row.take_u64(5)?,
         closes_ms: row.take::<Option<i64>>(6)?.map(i64::unsigned_abs),
         progress: decode_progress(row.take(7)?)?,
         attempts: Vec::new(),
@@ -177,12 +177,12 @@ fn read_link(mut row: Row) -> Result<LinkedRequest, StoreError> {
 
     Ok(LinkedRequest {
         id,
-        round: u8::try_from(row.count(2)?).map_err(|_| UNREADABLE)?,
+        round: u8::try_from(row.take_u64(2)?).map_err(|_| UNREADABLE)?,
         state,
         initiator: row.take(5)?,
         may_be_signed: signature >= SignatureStatus::PossiblySigned,
         transaction_hash: row.take(3)?,
-        intent_bytes: usize::try_from(row.count(7)?).map_err(|_| UNREADABLE)?,
+        intent_bytes: usize::try_from(row.take_u64(7)?).map_err(|_| UNREADABLE)?,
         status,
         signed_retry: signed_retry.and_then(|bytes| SignedIntent::decode(&bytes).ok()),
     })
@@ -191,7 +191,7 @@ fn read_link(mut row: Row) -> Result<LinkedRequest, StoreError> {
 /// Returns the counter of the latest change; above zero.
 pub(in crate::store) fn change_counter(db: &dyn Database) -> Result<u64, StoreError> {
     match db.last_row(LAST_CHANGE)? {
-        Some(mut row) => row.count(0),
+        Some(mut row) => row.take_u64(0),
         None => Ok(1),
     }
 }

@@ -1,8 +1,8 @@
 //! Decides which pages join the current book.
 //!
 //! The current pages always form one chain from page 0. A page that takes a stored page's place
-//! first has the stored pages abandoned, newest first and over as many steps as that needs, so every
-//! step leaves a shorter chain with a matching index.
+//! first has the stored pages *abandoned*: taken out of the book, but not deleted. That goes newest
+//! first and over as many steps as it needs, so every step leaves a chain with a matching index.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::store::{
     steps::event_table,
 };
 
-/// The bytes of pages after which a step ends, so that other writes get their turn.
+/// The bytes of pages after which a step ends, so that other writes do not wait long.
 const STEP_BYTES: u64 = 64 << 10;
 
 /// The result of one step.
@@ -56,7 +56,7 @@ pub(in crate::store) fn step(
     Ok(step)
 }
 
-/// Stores pages until the step's budget ends. The caller stores `newest` if that has changed.
+/// Stores pages up to [`STEP_BYTES`]. The caller stores `newest` if that has changed.
 fn store_pages(
     db: &dyn Database,
     batch: &[VerifiedPage],
@@ -64,9 +64,9 @@ fn store_pages(
     newest: &mut Option<BooksStatus>,
     now_ms: u64,
 ) -> Result<Step, StoreError> {
-    let mut budget = STEP_BYTES;
+    let mut bytes_left = STEP_BYTES;
     for (stored, new) in batch.iter().enumerate() {
-        if budget == 0 {
+        if bytes_left == 0 {
             return Ok(Step::Continue { stored });
         }
 
@@ -81,7 +81,7 @@ fn store_pages(
                 if !head::is_replacement(db, new.hash)? {
                     log_replacement(db, &new.page, old, now_ms)?;
                 }
-                if !abandon_for(db, new, old.number, &mut budget, now_ms)? {
+                if !abandon_for(db, new, old.number, &mut bytes_left, now_ms)? {
                     return Ok(Step::Continue { stored });
                 }
                 *newest = Some(store(db, new, now_ms)?);
@@ -94,7 +94,7 @@ fn store_pages(
                 *newest = Some(store(db, new, now_ms)?);
             }
         }
-        budget = budget.saturating_sub(new.signed.page.len() as u64);
+        bytes_left = bytes_left.saturating_sub(new.signed.page.len() as u64);
     }
     Ok(Step::Done(Ok(newest.clone())))
 }
@@ -134,10 +134,11 @@ fn fit(
     }
 
     let is_same_book = newest.is_some_and(|newest| newest.book == page.book);
-    // The usual page follows the newest one, and needs no query here.
+    // The occupant is the stored page with the same number. The usual page follows the newest one,
+    // and needs no query for it.
     let is_beyond = newest.is_none_or(|newest| newest.number < page.number);
-    let rival = if is_beyond { None } else { pages::at(db, page.number)? };
-    if rival.is_some_and(|rival| rival.hash == new.hash) {
+    let occupant = if is_beyond { None } else { pages::at(db, page.number)? };
+    if occupant.is_some_and(|occupant| occupant.hash == new.hash) {
         return Ok(Fit::Repeated);
     }
 
@@ -158,13 +159,13 @@ fn fit(
     }
 
     // Anybody can send an abandoned page again. Its time keeps it from returning.
-    if is_same_book && rival.is_some_and(|rival| page.issued_ms <= rival.issued_ms) {
+    if is_same_book && occupant.is_some_and(|occupant| page.issued_ms <= occupant.issued_ms) {
         return Ok(Fit::Refused(PageRefusal::StaleFork(page.number)));
     }
 
     Ok(match duplicate_row(db, page)? {
         Some(id) => Fit::Refused(PageRefusal::DuplicateRow(id)),
-        None if rival.is_some() => Fit::Replacement,
+        None if occupant.is_some() => Fit::Replacement,
         None => Fit::Next,
     })
 }
@@ -193,25 +194,25 @@ fn store(db: &dyn Database, new: &VerifiedPage, now_ms: u64) -> Result<BooksStat
     Ok(head::of(&new.page, new.hash, now_ms))
 }
 
-/// Abandons the pages from `newest` down to the new page's number. Returns false if the budget ended
-/// first.
+/// Abandons the pages from `newest` down to the new page's number. Returns false if `bytes_left`
+/// runs out first.
 fn abandon_for(
     db: &dyn Database,
     new: &VerifiedPage,
     newest: u64,
-    budget: &mut u64,
+    bytes_left: &mut u64,
     now_ms: u64,
 ) -> Result<bool, StoreError> {
     for number in (new.page.number..=newest).rev() {
         let entry = pages::at(db, number)?.ok_or(UNREADABLE)?;
-        if *budget == 0 {
+        if *bytes_left == 0 {
             let page = pages::decode(db, entry.hash)?;
             head::write(db, &head::of(&page, entry.hash, now_ms), Some(new.hash))?;
             return Ok(false);
         }
         index::remove(db, number)?;
         pages::abandon(db, entry.hash)?;
-        *budget = budget.saturating_sub(entry.size);
+        *bytes_left = bytes_left.saturating_sub(entry.size);
     }
     Ok(true)
 }

@@ -1,4 +1,4 @@
-//! Reads the balances of wallets and of addresses.
+//! Reads the balances of wallets (*totals*) and of addresses (*accounts*), each in one asset.
 
 use prost::bytes::Bytes;
 use quorate_proto::v1::{AddressBalance, AddressBalances};
@@ -10,14 +10,17 @@ use crate::store::{
     sql::{AsParam as _, Database, Row, params},
 };
 
-/// Selects the funded accounts after a child, address and asset. `?7` is an asset, or empty for all. An address is marked by
-/// block-listed funds, or by an unexplained gain that is not reversed.
+/// Selects at most `?8` funded accounts of wallet `?1` on chain `?2`, from after the position
+/// `(?3, ?4, ?5)` up to child `?6`. `?7` is an asset, or empty for all.
+///
+/// The last column is 1 if the address is *marked*: in any asset, it has block-listed funds or an
+/// unexplained gain that no later row reverses.
 pub(in crate::store) const FUNDED: &str = "SELECT id, child, address, asset, spendable, (SELECT id FROM book_row WHERE number = latest), \
      CASE WHEN EXISTS (SELECT 1 FROM book_account other WHERE other.address_key = own.address_key AND other.chain = own.chain \
-     AND (other.block_listed_rows > 0 OR EXISTS (SELECT 1 FROM book_row gain INDEXED BY book_row_account \
-     WHERE gain.account = other.id AND gain.kind = 'unexplained' AND gain.amount NOT LIKE '-%' AND gain.reverses IS NULL \
-     AND NOT EXISTS (SELECT 1 FROM book_row later INDEXED BY book_row_account WHERE later.account = other.id \
-     AND later.kind = 'unexplained' AND later.time_ms = gain.time_ms AND later.reverses = gain.id)))) THEN 1 ELSE 0 END \
+         AND (other.block_listed_rows > 0 OR EXISTS (SELECT 1 FROM book_row gain INDEXED BY book_row_account \
+             WHERE gain.account = other.id AND gain.kind = 'unexplained' AND gain.amount NOT LIKE '-%' AND gain.reverses IS NULL \
+             AND NOT EXISTS (SELECT 1 FROM book_row later INDEXED BY book_row_account WHERE later.account = other.id \
+                 AND later.kind = 'unexplained' AND later.time_ms = gain.time_ms AND later.reverses = gain.id)))) THEN 1 ELSE 0 END \
      FROM book_account own INDEXED BY book_account_funded WHERE spendable <> '0' AND wallet = ?1 AND chain = ?2 \
      AND (child, address, asset) > (?3, ?4, ?5) AND child <= ?6 AND ?7 IN ('', asset) ORDER BY child, address, asset LIMIT ?8";
 
@@ -56,7 +59,7 @@ pub(super) fn find_totals(
             at_deposit_addresses: take_amount(&mut row, 5)?,
             held: take_amount(&mut row, 6)?,
             unexplained: take_amount(&mut row, 7)?,
-            unexplained_addresses: row.count(8)?,
+            unexplained_addresses: row.take_u64(8)?,
             progress: None,
         };
         Ok(StoredTotal { id: row.take(0)?, total })
@@ -118,28 +121,20 @@ pub(in crate::store) fn of_addresses(
     let asset = query.asset.as_deref().unwrap_or_default();
     // One more row shows whether there is a next page.
     let max_rows = limit.saturating_add(1);
+    let AccountPosition { child, address, asset: after_asset } = after;
     let rows = db.rows(
         FUNDED,
-        params![
-            wallet,
-            query.chain,
-            after.child,
-            after.address,
-            after.asset,
-            last_child,
-            asset,
-            max_rows
-        ],
+        params![wallet, query.chain, child, address, after_asset, last_child, asset, max_rows],
     )?;
 
     let mut list = AddressBalances::default();
-    let mut last = 0_i64;
+    let mut last_id = 0_i64;
     for (count, mut row) in (0..).zip(rows) {
         if count == limit {
-            list.next_page = Bytes::copy_from_slice(&last.to_be_bytes());
+            list.next_page = Bytes::copy_from_slice(&last_id.to_be_bytes());
             break;
         }
-        last = row.take(0)?;
+        last_id = row.take(0)?;
         list.balances.push(AddressBalance {
             wallet: join_selector(wallet.to_owned(), row.take(1)?),
             address: row.take(2)?,

@@ -17,10 +17,10 @@ pub(in crate::store) fn read(db: &dyn Database) -> Result<Option<BooksStatus>, S
     Ok(Some(BooksStatus {
         watcher: row.take(0)?,
         book: row.take(1)?,
-        number: row.count(2)?,
+        number: row.take_u64(2)?,
         hash: row.take::<[u8; 32]>(3)?.into(),
-        issued_ms: row.count(4)?,
-        received_ms: row.count(5)?,
+        issued_ms: row.take_u64(4)?,
+        received_ms: row.take_u64(5)?,
         chains: serde_json::from_str(&row.take::<String>(6)?).or(Err(UNREADABLE))?,
     }))
 }

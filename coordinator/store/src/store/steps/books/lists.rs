@@ -10,7 +10,7 @@ use crate::store::{
     StoreError,
     books::{RowFilter, RowList, RowPosition},
     sql::{Database, Param, Row, params},
-    steps::pages::bound,
+    steps::pages::clamped,
 };
 
 /// A row's block time and number.
@@ -34,7 +34,7 @@ pub(in crate::store) enum Order {
     NewestFirst,
 }
 
-/// The first rows of a list in one order.
+/// The order of a list, and the number of rows to take from its start.
 #[derive(Clone, Copy)]
 pub(super) struct Extent {
     pub(super) order: Order,
@@ -51,17 +51,18 @@ pub(super) struct Window {
 }
 
 impl Window {
+    /// Row numbers start at 0, so this has all rows at `from_ms` and none at `to_ms`.
     pub(super) fn of_period(from_ms: u64, to_ms: u64) -> Self {
         Self {
-            after: Key { time_ms: bound(from_ms), number: -1 },
-            before: Key { time_ms: bound(to_ms), number: 0 },
+            after: Key { time_ms: clamped(from_ms), number: -1 },
+            before: Key { time_ms: clamped(to_ms), number: 0 },
             end: i64::MAX,
         }
     }
 }
 
 pub(super) fn key_of(position: RowPosition) -> Key {
-    Key { time_ms: bound(position.time_ms), number: bound(position.number) }
+    Key { time_ms: clamped(position.time_ms), number: clamped(position.number) }
 }
 
 pub(super) fn take_key(row: &mut Row) -> Result<Key, StoreError> {
@@ -73,7 +74,7 @@ pub(super) fn all_kinds() -> impl Iterator<Item = RowKind> {
     RowKind::ALL.iter().copied().chain([RowKind::Unknown])
 }
 
-/// Returns the query of [`scan`].
+/// Returns the query of [`scan`], which binds its parameters.
 pub(in crate::store) fn scan_sql(owner: Owner, order: Order, further_columns: &str) -> String {
     let (index, condition) = match owner {
         Owner::Book => ("kind", ""),

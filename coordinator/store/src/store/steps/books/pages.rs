@@ -12,10 +12,10 @@ use crate::store::{
     StoreError,
     books::VerifiedPage,
     sql::{Database, Row, params, to_sql},
-    steps::pages::bound,
+    steps::pages::clamped,
 };
 
-/// The number of sizes that the first step of [`count_fitting`] reads.
+/// The number of sizes that the first query of [`count_fitting`] reads.
 const FIRST_SIZES: u32 = 16;
 
 /// A page of the current book, without its text.
@@ -28,15 +28,15 @@ pub(super) struct PageEntry {
 
 pub(super) fn at(db: &dyn Database, number: u64) -> Result<Option<PageEntry>, StoreError> {
     let sql = "SELECT hash, issued_ms, size FROM book_page WHERE number = ? AND is_abandoned = 0";
-    let Some(mut row) = db.row(sql, params![bound(number)])? else { return Ok(None) };
+    let Some(mut row) = db.row(sql, params![clamped(number)])? else { return Ok(None) };
     let hash = row.take::<[u8; 32]>(0)?.into();
-    Ok(Some(PageEntry { hash, issued_ms: row.count(1)?, size: row.count(2)? }))
+    Ok(Some(PageEntry { hash, issued_ms: row.take_u64(1)?, size: row.take_u64(2)? }))
 }
 
 /// Returns the number of a page of the current book.
 pub(super) fn number_of(db: &dyn Database, hash: PageHash) -> Result<Option<u64>, StoreError> {
     let sql = "SELECT number FROM book_page WHERE hash = ? AND is_abandoned = 0";
-    db.row(sql, params![hash.to_bytes()])?.map(|mut row| row.count(0)).transpose()
+    db.row(sql, params![hash.to_bytes()])?.map(|mut row| row.take_u64(0)).transpose()
 }
 
 pub(super) fn decode(db: &dyn Database, hash: PageHash) -> Result<BooksPage, StoreError> {
@@ -102,16 +102,16 @@ fn select(
 }
 
 /// Returns the number of pages that fit into one answer, and whether others follow. Two full pages
-/// fill an answer, so it reads their sizes in growing steps.
+/// fill an answer, so it reads their sizes in growing batches.
 fn count_fitting(db: &dyn Database, first: i64, limit: u32) -> Result<(u32, bool), StoreError> {
     let mut count = 0_u32;
     let mut bytes = 0_u64;
     loop {
-        let step = count.max(FIRST_SIZES);
-        let sizes = select(db, "size", first.saturating_add(count.into()), step)?;
-        let is_last = sizes.len() < step as usize;
+        let batch = count.max(FIRST_SIZES);
+        let sizes = select(db, "size", first.saturating_add(count.into()), batch)?;
+        let is_last = sizes.len() < batch as usize;
         for mut row in sizes {
-            bytes = bytes.saturating_add(row.count(0)?);
+            bytes = bytes.saturating_add(row.take_u64(0)?);
             if count == limit || bytes > MAX_BATCH_BYTES as u64 {
                 return Ok((count, true));
             }

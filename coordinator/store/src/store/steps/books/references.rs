@@ -20,6 +20,8 @@ use crate::store::{
 /// The most references of one row.
 const MAX_REFERENCES: usize = 16;
 
+/// Selects the transfers that attempts pay. In both queries, the first column is the signed request
+/// that a row names, and the others describe the payment.
 const TRANSFERS: &str = "SELECT linked, id, idempotency_key, signed_intent FROM transfer_link CROSS JOIN request \
      WHERE request.id = transfer_link.transfer AND linked IN ({keys}) ORDER BY request.rowid";
 
@@ -45,8 +47,8 @@ pub(super) fn attach(db: &dyn Database, rows: &mut [ListedRow]) -> Result<(), St
     // Only one chunk of signed intents is in memory at a time.
     for chunk in Vec::from_iter(ids).chunks(batch::CHUNK) {
         for (sql, is_transfer) in [(TRANSFERS, true), (REQUESTS, false)] {
-            let open = chunk.iter().filter(|id| !payments.contains_key(&hex::encode(id)));
-            for mut row in batch::select(db, sql, &Vec::from_iter(open))? {
+            let unmatched = chunk.iter().filter(|id| !payments.contains_key(&hex::encode(id)));
+            for mut row in batch::select(db, sql, &Vec::from_iter(unmatched))? {
                 let signed_for = hex::encode(row.take::<[u8; 32]>(0)?);
                 payments.entry(signed_for).or_default().extend(read(row, is_transfer)?);
             }

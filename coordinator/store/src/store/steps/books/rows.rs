@@ -44,8 +44,8 @@ fn read(mut columns: sql::Row) -> Result<IndexedRow, StoreError> {
     row.id = id_text(columns.take(2)?);
     row.kind = RowKind::from_name(&columns.take::<String>(3)?);
     row.chain = columns.take(4)?;
-    row.block = columns.count(5)?;
-    row.time_ms = columns.count(6)?;
+    row.block = columns.take_u64(5)?;
+    row.time_ms = columns.take_u64(6)?;
     row.wallet = join_selector(columns.take(7)?, columns.take(8)?);
     row.address = columns.take(9)?;
     row.asset = columns.take(10)?;

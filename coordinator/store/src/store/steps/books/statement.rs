@@ -16,7 +16,7 @@ use crate::store::{
     StoreError,
     books::{KindSum, RowFilter, RowList, Statement, StatementCursor, StatementQuery},
     sql::{Database, params},
-    steps::pages::bound,
+    steps::pages::clamped,
 };
 
 /// The most amounts that are in memory at a time.
@@ -139,7 +139,7 @@ fn add_days(
     sums: &mut KindSums,
 ) -> Result<(), StoreError> {
     let sql = "SELECT kind, row_count, gains, losses FROM book_day WHERE total = ? AND day_ms >= ? AND day_ms < ?";
-    for row in db.rows(sql, params![total, bound(period.start), bound(period.end)])? {
+    for row in db.rows(sql, params![total, clamped(period.start), clamped(period.end)])? {
         let day = read_day(row)?;
         let sum = sum_of(sums, day.kind);
         sum.rows = sum.rows.saturating_add(day.rows);

@@ -1,4 +1,5 @@
-//! The running sums of accounts, totals and days. An account is one address with one asset.
+//! The running sums of accounts, totals and days. An *account* is one address with one asset, a
+//! *total* one wallet with one asset, and a *day* the rows of one total and kind on one UTC day.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
@@ -65,7 +66,7 @@ impl Direction {
 pub(super) fn read_day(mut row: sql::Row) -> Result<KindSum, StoreError> {
     Ok(KindSum {
         kind: RowKind::from_name(&row.take::<String>(0)?),
-        rows: row.count(1)?,
+        rows: row.take_u64(1)?,
         gains: take_amount(&mut row, 2)?,
         losses: take_amount(&mut row, 3)?,
     })
@@ -126,7 +127,7 @@ impl<'a> RunningSums<'a> {
                 id: row.take(5)?,
                 spendable: take_amount(&mut row, 6)?,
                 unexplained: take_amount(&mut row, 7)?,
-                block_listed_rows: row.count(8)?,
+                block_listed_rows: row.take_u64(8)?,
                 latest: row.take(9)?,
                 is_changed: false,
             };
@@ -251,6 +252,7 @@ fn change_balances(
     }
 
     if row.kind == RowKind::Unexplained {
+        // The total counts the accounts whose unexplained rows do not add up to zero.
         let was_counted = u64::from(!account.unexplained.is_zero());
         direction.apply(&mut account.unexplained, row.amount);
         direction.apply(&mut total.unexplained, row.amount);

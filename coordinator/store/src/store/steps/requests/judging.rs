@@ -29,6 +29,7 @@ use crate::{
 pub(super) struct Verdict {
     pub(super) judgement: Judgement,
     findings: Findings,
+    is_new_request: bool,
 }
 
 /// Runs a judge on a request. `record` is `None` for a request that is not stored.
@@ -47,10 +48,10 @@ pub(super) fn evaluate(
         ledger: &view,
         books,
     });
-    Ok(Verdict { judgement, findings: view.finish()? })
+    Ok(Verdict { judgement, is_new_request: view.is_new, findings: view.finish()? })
 }
 
-/// See [`Store::weigh`](crate::store::Store::weigh).
+/// Evaluates a request, stored or not, and changes nothing.
 pub(in crate::store::steps) fn weigh(
     db: &dyn Database,
     id: RequestId,
@@ -65,7 +66,7 @@ pub(in crate::store::steps) fn weigh(
     Ok(evaluate(View::new(db, id), judge, record.as_ref(), now_ms)?.judgement)
 }
 
-/// See [`Store::divide`](crate::store::Store::divide).
+/// Evaluates a reserved request again, and reserves the quota shares of its new plan.
 pub(in crate::store::steps) fn divide(
     db: &dyn Database,
     id: RequestId,
@@ -79,7 +80,7 @@ pub(in crate::store::steps) fn divide(
     }
     ownership.wait()?;
 
-    let Verdict { judgement, findings } =
+    let Verdict { judgement, findings, .. } =
         evaluate(View::new(db, id), judge, Some(&record), now_ms)?;
     if !matches!(judgement.decision, Decision::Approve(..)) {
         return Ok(Divided { judgement, plan: Plan::default() });
@@ -110,10 +111,11 @@ pub(super) fn apply(
     now_ms: u64,
 ) -> Result<Decided, StoreError> {
     let RequestRow { mut record, raw_hash } = row;
-    let Verdict { judgement: Judgement { decision, token }, findings } = verdict;
+    let Verdict { judgement: Judgement { decision, token }, findings, is_new_request } = verdict;
 
+    // The conflict keys are recorded once, whatever the decision.
     if !findings.conflict_keys.is_empty()
-        && (findings.is_new || conflicts::count(db, record.id)? == 0)
+        && (is_new_request || conflicts::count(db, record.id)? == 0)
     {
         conflicts::record(db, record.id, &findings.conflict_keys)?;
     }

@@ -1,4 +1,5 @@
-//! Reads stored requests with their approvals and first-seen acknowledgements.
+//! Reads stored requests with their approvals and *receipts*, the nodes' first-seen
+//! acknowledgements.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +7,11 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_proto::v1;
 
 use super::RequestRow;
-use crate::{
-    state::State,
-    store::{
-        Record, RequestId, StoreError,
-        sql::{self, Database, Deferred, params},
-    },
+use crate::store::{
+    Record, RequestId, StoreError,
+    sql::{self, Database, Deferred, params},
+    steps::{UNDECODABLE, take_state},
 };
-
-const UNREADABLE: StoreError = StoreError::Damaged("a stored message cannot be decoded");
 
 pub(in crate::store::steps) const COLUMNS: &str = "id, initiator, idempotency_key, wallet, state, created_ms, updated_ms, expires_ms, signed_intent, detail, raw_hash, archived_ms";
 
@@ -27,16 +24,8 @@ pub(in crate::store::steps) fn load(
     Ok(load_row(db, id)?.record)
 }
 
-/// Like [`load`], without the first-seen acknowledgements.
-pub(in crate::store::steps) fn load_shown(
-    db: &dyn Database,
-    id: RequestId,
-) -> Result<Record, StoreError> {
-    ask_shown(db, id)?.wait()
-}
-
-/// Queues the reads of [`load_shown`].
-pub(in crate::store::steps) fn ask_shown(
+/// Queues the reads of a request. Callers of the API do not see receipts.
+pub(in crate::store::steps) fn ask_without_receipts(
     db: &dyn Database,
     id: RequestId,
 ) -> Result<Deferred<'_, Record>, StoreError> {
@@ -60,8 +49,8 @@ fn ask_row(db: &dyn Database, id: RequestId) -> Result<Deferred<'_, RequestRow>,
     }))
 }
 
-/// Reads a row of [`COLUMNS`] without the first-seen acknowledgements, which callers do not see.
-pub(in crate::store::steps) fn read_shown(
+/// Reads a row of [`COLUMNS`] and the approvals of its request.
+pub(in crate::store::steps) fn read_without_receipts(
     db: &dyn Database,
     mut row: sql::Row,
 ) -> Result<Record, StoreError> {
@@ -74,33 +63,33 @@ fn decode(
     mut row: sql::Row,
     approval_rows: Vec<sql::Row>,
 ) -> Result<Record, StoreError> {
-    let state = State::parse(&row.take::<String>(4)?);
-    let state = state.ok_or(StoreError::Damaged("a state is unknown"))?;
-    if row.take::<Option<i64>>(11)?.is_some() {
+    let state = take_state(&mut row, 4)?;
+    let archived_ms: Option<i64> = row.take(11)?;
+    if archived_ms.is_some() {
         return Err(StoreError::Archived { state });
     }
 
-    let mut status = v1::RequestStatus::decode(row.take::<Bytes>(9)?).map_err(|_| UNREADABLE)?;
+    let mut status = v1::RequestStatus::decode(row.take::<Bytes>(9)?).map_err(|_| UNDECODABLE)?;
     status.request_id = Bytes::copy_from_slice(id.as_bytes());
     status.state = state.wire().into();
     status.idempotency_key = row.take(2)?;
     status.wallet = row.take(3)?;
-    status.created_ms = row.count(5)?;
-    status.updated_ms = row.count(6)?;
+    status.created_ms = row.take_u64(5)?;
+    status.updated_ms = row.take_u64(6)?;
     status.signed_intent = row.take(8)?;
 
     let mut approvals = Vec::new();
     for mut approval in approval_rows {
         approvals.push(approval.take(0)?);
         let info = v1::ApprovalInfo::decode(approval.take::<Bytes>(1)?);
-        status.approvals.push(info.map_err(|_| UNREADABLE)?);
+        status.approvals.push(info.map_err(|_| UNDECODABLE)?);
     }
 
     Ok(Record {
         id,
         state,
         initiator: row.take(1)?,
-        expires_ms: row.count(7)?,
+        expires_ms: row.take_u64(7)?,
         status,
         approvals,
         receipts: BTreeMap::new(),
@@ -123,7 +112,7 @@ pub(in crate::store::steps) fn live(db: &dyn Database) -> Result<Vec<Record>, St
     );
     let mut records = Vec::new();
     for row in db.rows(&sql, params![])? {
-        let mut record = read_shown(db, row)?;
+        let mut record = read_without_receipts(db, row)?;
         record.receipts = ask_receipts(db, record.id)?.wait()?;
         records.push(record);
     }

@@ -1,5 +1,5 @@
 //! Shows a judge the quota reservations and the spending on a limit counter, without those of the
-//! request under decision.
+//! request under decision. The parent module describes the tables.
 
 use std::collections::BTreeMap;
 
@@ -70,15 +70,16 @@ impl View<'_> {
 
         let mut full_before = BTreeMap::new();
         for mut row in quota_holders.wait()? {
-            full_before.insert(row.take(0)?, row.count(1)?);
+            full_before.insert(row.take(0)?, row.take_u64(1)?);
         }
         Ok(Booked {
             steps: buckets,
             full_before,
-            complete_since: since.wait()?.map(|mut row| row.count(0)).transpose()?,
+            complete_since: since.wait()?.map(|mut row| row.take_u64(0)).transpose()?,
         })
     }
 
+    /// Adds up, by node, the reservations of the requests that await a refund, which `owed` lists.
     fn read_refundable(
         &self,
         counter: &LimitCounter,
@@ -97,6 +98,8 @@ impl View<'_> {
         Ok(totals)
     }
 
+    /// Adds up the other requests that are live or await a refund, and that have rows only for
+    /// [`EVERYBODY`].
     fn read_unreserved(
         &self,
         counter: &LimitCounter,
@@ -146,7 +149,7 @@ impl Books for View<'_> {
     }
 
     fn report_conflict_keys(&self, keys: &[[u8; 32]]) {
-        self.conflict_keys.replace(keys.to_vec());
+        self.findings.borrow_mut().conflict_keys = keys.to_vec();
         for key in keys {
             self.or_on_error(self.reads.prefetch(self.held_query(key)), ());
         }
@@ -157,7 +160,7 @@ impl Books for View<'_> {
     }
 
     fn divide(&self, plan: Plan) {
-        self.plan.replace(Some(plan));
+        self.findings.borrow_mut().plan = Some(plan);
     }
 }
 

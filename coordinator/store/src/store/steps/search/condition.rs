@@ -1,10 +1,12 @@
 //! A search condition as SQL. Caller input is only ever bound as a parameter.
+//!
+//! A query scans the index of one condition, the *leader*, and looks up the others for each entry.
 
 use crate::store::{
     StoreError,
     lists::ListCursor,
     sql::{AsParam, Database, Row, Value},
-    steps::pages::bound,
+    steps::pages::clamped,
 };
 
 /// A half-open range of list positions, ordered by creation time and row number.
@@ -15,11 +17,12 @@ pub(super) struct CursorRange {
 }
 
 impl CursorRange {
+    /// `number` names the column with the row number.
     fn contains(self, number: &str) -> Sql {
         let ends = [self.from, self.before].map(|end| [end.created_ms, end.number]);
         Sql::new(
             &format!("(created_ms, {number}) >= (?, ?) AND (created_ms, {number}) < (?, ?)"),
-            ends.into_iter().flatten().map(|end| Value::Number(bound(end))),
+            ends.into_iter().flatten().map(|end| Value::Number(clamped(end))),
         )
     }
 }
@@ -102,7 +105,7 @@ pub(super) struct Condition {
 }
 
 fn place(mut row: Row) -> Result<ListCursor, StoreError> {
-    Ok(ListCursor { created_ms: row.count(0)?, number: row.count(1)? })
+    Ok(ListCursor { created_ms: row.take_u64(0)?, number: row.take_u64(1)? })
 }
 
 impl Condition {

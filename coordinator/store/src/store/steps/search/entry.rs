@@ -165,7 +165,7 @@ impl<'a> Gatherer<'a> {
         }
 
         // The migration copies only the keys that a request still held, so compare the number.
-        if usize::try_from(row.count(6)?).unwrap_or(usize::MAX) >= conflict_keys.len() {
+        if usize::try_from(row.take_u64(6)?).unwrap_or(usize::MAX) >= conflict_keys.len() {
             conflict_keys.clear();
         }
 

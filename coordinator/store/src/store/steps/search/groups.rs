@@ -80,17 +80,17 @@ impl<'a> Groups<'a> {
         }
 
         let rivals = self.rivals(member)?;
-        let ids = rivals.iter().chain([member]).map(|other| other.payment.id);
-        let ids: BTreeSet<RequestId> = ids.collect();
+        let ids = BTreeSet::from_iter(rivals.iter().chain([member]).map(|other| other.payment.id));
 
+        // It is the first rival that supersedes the request, and that none of its own rivals rules out.
         let mut primary = member;
         for candidate in rivals.iter().filter(|rival| rival.supersedes(member)) {
             let others = self.rivals(candidate)?;
             // Two Bitcoin transactions can each conflict with a third and still both be confirmed.
-            let confirms_too = |other: &Member| {
+            let may_both_confirm = |other: &Member| {
                 member.may_be_signed() && other.may_be_signed() && !ids.contains(&other.payment.id)
             };
-            if !others.iter().any(|other| other.supersedes(candidate) || confirms_too(other)) {
+            if !others.iter().any(|other| other.supersedes(candidate) || may_both_confirm(other)) {
                 primary = candidate;
                 break;
             }

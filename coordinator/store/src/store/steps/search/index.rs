@@ -14,42 +14,39 @@ use crate::store::{
     runner::Runner,
     search::{Indexed, KeyFinder},
     sql::{Database, Row, params},
-    steps::{event_table, hashes, pages::bound},
+    steps::{event_table, hashes, pages::clamped},
 };
 
 /// With more unread events than this, indexing restarts at the newest request, so that searches do
 /// not wait too long for it.
-const BACKLOG: i64 = 50_000;
+const MAX_BACKLOG: i64 = 50_000;
 
-/// The progress of the index: the row of `payment_index_mark`.
+const BEFORE_ALL: ListCursor = start_of(0);
+
+/// The row of `payment_index_mark`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Mark {
+pub(super) struct Progress {
     /// The last event that it covers.
     seq: i64,
     /// The position from which it has all requests.
-    back_to: ListCursor,
+    pub(super) back_to: ListCursor,
 }
 
 pub(in crate::store) struct Batch {
-    before: Mark,
-    after: Mark,
+    before: Progress,
+    after: Progress,
     entries: Vec<Entry>,
     hashes: BTreeMap<RequestId, String>,
     indexed: Indexed,
 }
 
-fn mark(db: &dyn Database) -> Result<Mark, StoreError> {
+pub(super) fn progress(db: &dyn Database) -> Result<Progress, StoreError> {
     let row = db.row("SELECT seq, created_ms, number FROM payment_index_mark", params![])?;
     let mut row = row.ok_or(StoreError::Damaged("the payment index has no progress marker"))?;
-    Ok(Mark {
+    Ok(Progress {
         seq: row.take(0)?,
-        back_to: ListCursor { created_ms: row.count(1)?, number: row.count(2)? },
+        back_to: ListCursor { created_ms: row.take_u64(1)?, number: row.take_u64(2)? },
     })
-}
-
-/// Returns the position from which all requests are indexed.
-pub(super) fn reaches_back_to(db: &dyn Database) -> Result<ListCursor, StoreError> {
-    Ok(mark(db)?.back_to)
 }
 
 /// Indexes one batch.
@@ -66,25 +63,26 @@ pub(in crate::store) async fn step(
 
 pub(in crate::store) fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
     insist_on_indexes(db)?;
-    let before = mark(db)?;
-    let (cut, _) = event_table::cut_at(db)?;
+    let before = progress(db)?;
+    let (archived_seq, _) = event_table::last_archived(db)?;
     let last = db.row("SELECT seq FROM event ORDER BY seq DESC LIMIT 1", params![])?;
-    let last = last.map_or(Ok(cut), |mut row| row.take(0))?;
+    let last = last.map_or(Ok(archived_seq), |mut row| row.take(0))?;
 
     let mut gatherer = Gatherer::new(db, keys);
     let mut after = before;
-    if before.seq < cut.max(last.saturating_sub(BACKLOG)) {
-        after = Mark { seq: last, back_to: start_of(u64::MAX) };
+    if before.seq < archived_seq.max(last.saturating_sub(MAX_BACKLOG)) {
+        // The unread events are archived or too many, so the backfill starts again.
+        after = Progress { seq: last, back_to: start_of(u64::MAX) };
     } else {
-        after.seq = newer(db, &mut gatherer, before.seq)?.unwrap_or(last);
+        after.seq = gather_newer(db, &mut gatherer, before.seq)?.unwrap_or(last);
     }
-    if after.back_to != start_of(0) && !gatherer.is_full() {
-        after.back_to = older(db, &mut gatherer, after.back_to)?;
+    if after.back_to != BEFORE_ALL && !gatherer.is_full() {
+        after.back_to = gather_older(db, &mut gatherer, after.back_to)?;
     }
 
     let indexed = if after.seq < last {
         Indexed::Behind
-    } else if after.back_to == start_of(0) {
+    } else if after.back_to == BEFORE_ALL {
         Indexed::All
     } else {
         Indexed::Newest
@@ -94,7 +92,7 @@ pub(in crate::store) fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Ba
 
 /// Gathers the requests submitted or released after event `seq`. Returns the event at which it
 /// stopped, or `None` if it read all.
-fn newer(
+fn gather_newer(
     db: &dyn Database,
     gatherer: &mut Gatherer<'_>,
     seq: i64,
@@ -112,7 +110,7 @@ fn newer(
 }
 
 /// Gathers the requests before a position and returns the position reached.
-fn older(
+fn gather_older(
     db: &dyn Database,
     gatherer: &mut Gatherer<'_>,
     place: ListCursor,
@@ -120,7 +118,7 @@ fn older(
     let mut rows = db.rows(
         "SELECT created_ms, rowid, id FROM request INDEXED BY request_page WHERE archived_ms IS NULL AND (created_ms, rowid) < (?, ?) \
          ORDER BY created_ms DESC, rowid DESC LIMIT ?",
-        params![bound(place.created_ms), bound(place.number), BATCH_REQUESTS],
+        params![clamped(place.created_ms), clamped(place.number), BATCH_REQUESTS],
     )?;
 
     let mut requests = Vec::new();
@@ -128,8 +126,10 @@ fn older(
         requests.push((row.take(2)?, MissingPart::Entry));
     }
     match add_rows(gatherer, rows, &requests)? {
-        Some(mut last) => Ok(ListCursor { created_ms: last.count(0)?, number: last.count(1)? }),
-        None => Ok(start_of(0)),
+        Some(mut last) => {
+            Ok(ListCursor { created_ms: last.take_u64(0)?, number: last.take_u64(1)? })
+        }
+        None => Ok(BEFORE_ALL),
     }
 }
 
@@ -151,10 +151,10 @@ fn add_rows(
 }
 
 fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {
-    let now = mark(db)?;
-    if now != batch.before {
+    let stored = progress(db)?;
+    if stored != batch.before {
         // Another coordinator was faster.
-        let is_behind = batch.indexed == Indexed::Behind || now.seq < batch.after.seq;
+        let is_behind = batch.indexed == Indexed::Behind || stored.seq < batch.after.seq;
         return Ok(if is_behind { Indexed::Behind } else { Indexed::Newest });
     }
 
@@ -163,10 +163,10 @@ fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {
         hashes::record(db, *id, hash)?;
     }
 
-    let Mark { seq, back_to } = batch.after;
+    let Progress { seq, back_to } = batch.after;
     db.change(
         "UPDATE payment_index_mark SET seq = ?, created_ms = ?, number = ?",
-        params![seq, bound(back_to.created_ms), bound(back_to.number)],
+        params![seq, clamped(back_to.created_ms), clamped(back_to.number)],
     )?;
     Ok(batch.indexed)
 }

@@ -1,4 +1,5 @@
-//! One request with the facts that decide how it relates to other versions of its payment.
+//! One request with the facts that decide how it relates to other versions of its payment,
+//! such as fee bumps and cancellations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +17,12 @@ use crate::store::{
     lists::ListCursor,
     search::Payment,
     sql::{Database, Param},
+    steps::UNDECODABLE,
     versions::SignatureStatus,
 };
 
-const UNREADABLE: StoreError = StoreError::Damaged("a stored message cannot be decoded");
-
+/// After a request's own columns, selects three counts that are read as flags: whether it is debited,
+/// shares a conflict key with another request, and has any conflict key. Last is a transfer's hash.
 const DETAILS: &str = "SELECT id, rowid, detail, (SELECT count(*) FROM spent WHERE spent.request = request.id), \
      (SELECT count(*) FROM request_conflict AS own WHERE own.request = request.id AND \
      (SELECT 1 FROM request_conflict AS other WHERE other.name = own.name AND other.request <> own.request LIMIT 1) IS NOT NULL), \
@@ -75,12 +77,12 @@ pub(super) fn load(db: &dyn Database, payments: Vec<Payment>) -> Result<Vec<Memb
 
     let mut members = Vec::new();
     for_each_row(db, DETAILS, &ids, |mut row| {
-        let payment = payments.remove(&row.take(0)?).ok_or(UNREADABLE)?;
-        let status = v1::RequestStatus::decode(row.take::<Bytes>(2)?).map_err(|_| UNREADABLE)?;
+        let payment = payments.remove(&row.take(0)?).ok_or(UNDECODABLE)?;
+        let status = v1::RequestStatus::decode(row.take::<Bytes>(2)?).map_err(|_| UNDECODABLE)?;
         let replaces = <[u8; 32]>::try_from(status.replaces.as_ref()).ok();
         let transfer_hash: Option<String> = row.take(6)?;
         members.push(Member {
-            place: ListCursor { created_ms: payment.created_ms, number: row.count(1)? },
+            place: ListCursor { created_ms: payment.created_ms, number: row.take_u64(1)? },
             signature: SignatureStatus::of(payment.state, row.take(3)?),
             has_conflicts: row.take(4)?,
             replaces: replaces.map(RequestId::from_bytes),
@@ -100,7 +102,7 @@ fn approvers(
 ) -> Result<BTreeMap<RequestId, BTreeSet<String>>, StoreError> {
     let mut votes: BTreeMap<(RequestId, String), bool> = BTreeMap::new();
     for_each_row(db, VOTES, ids, |mut row| {
-        let vote = v1::ApprovalInfo::decode(row.take::<Bytes>(1)?).map_err(|_| UNREADABLE)?;
+        let vote = v1::ApprovalInfo::decode(row.take::<Bytes>(1)?).map_err(|_| UNDECODABLE)?;
         if matches!(vote.decision.as_str(), "approve" | "reject") {
             let approves = votes.entry((row.take(0)?, vote.person)).or_insert(true);
             *approves &= vote.decision == "approve";
@@ -118,11 +120,11 @@ fn approvers(
 }
 
 /// Returns the transaction hash of a released request. A signed message has none.
-fn hash(payment: &Payment, status: &v1::RequestStatus, has_keys: bool) -> Option<String> {
+fn hash(payment: &Payment, status: &v1::RequestStatus, has_conflict_keys: bool) -> Option<String> {
     let chain = payment.chain?;
     // Typed data can be listed as a transfer, but unlike a transaction it uses no nonce.
     let is_transaction = if implementation(chain.family()).info().always_has_conflict_key {
-        has_keys
+        has_conflict_keys
     } else {
         payment.transfers.iter().any(|transfer| transfer.kind != Kind::Message)
     };

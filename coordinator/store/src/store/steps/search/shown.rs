@@ -11,7 +11,7 @@ use crate::{
         lists::ListCursor,
         search::{Payment, Transfer, terms},
         sql::{Database, Param, Row},
-        steps::pages::bound,
+        steps::pages::clamped,
     },
 };
 
@@ -19,7 +19,7 @@ use crate::{
 const CHUNK: usize = 50;
 
 /// A page takes no further payment once it has this many transfers.
-const TRANSFERS: u64 = 4_000;
+const MAX_TRANSFERS: u64 = 4_000;
 
 const UNREADABLE: StoreError = StoreError::Damaged("an indexed payment cannot be read");
 
@@ -34,38 +34,41 @@ pub(super) fn payments(
     db: &dyn Database,
     places: &[ListCursor],
 ) -> Result<(Vec<Payment>, Option<ListCursor>), StoreError> {
-    let mut known = BTreeMap::new();
+    let mut payments = BTreeMap::new();
+    let mut transfer_counts = BTreeMap::new();
     for mut row in rows(db, PAYMENTS, places)? {
-        known.insert(row.count(0)?, (row.count(1)?, payment(row)?));
+        let number = row.take_u64(0)?;
+        transfer_counts.insert(number, row.take_u64(1)?);
+        payments.insert(number, payment(row)?);
     }
 
     let mut taken = Vec::new();
-    let mut transfers_left = TRANSFERS;
+    let mut transfers_left = MAX_TRANSFERS;
     for place in places {
         taken.push(*place);
-        transfers_left =
-            transfers_left.saturating_sub(known.get(&place.number).map_or(0, |(count, _)| *count));
+        let count = transfer_counts.get(&place.number).copied().unwrap_or(0);
+        transfers_left = transfers_left.saturating_sub(count);
         if transfers_left == 0 {
             break;
         }
     }
 
-    let mut moved = BTreeMap::new();
+    // The map sorts the transfers of each payment by their ordinals.
+    let mut transfers = BTreeMap::new();
     for mut row in rows(db, SELECT_TRANSFERS, &taken)? {
-        moved.insert((row.count(0)?, row.count(1)?), transfer(row)?);
+        transfers.insert((row.take_u64(0)?, row.take_u64(1)?), transfer(row)?);
     }
-    for ((number, _), transfer) in moved {
-        let (_, payment) = known.get_mut(&number).ok_or(UNREADABLE)?;
-        payment.transfers.push(transfer);
+    for ((number, _), transfer) in transfers {
+        payments.get_mut(&number).ok_or(UNREADABLE)?.transfers.push(transfer);
     }
 
     // A request that came after the search began is not indexed yet.
-    let found = taken.iter().filter_map(|place| known.remove(&place.number));
-    Ok((found.map(|(_, payment)| payment).collect(), taken.last().copied()))
+    let found = taken.iter().filter_map(|place| payments.remove(&place.number));
+    Ok((found.collect(), taken.last().copied()))
 }
 
 fn rows(db: &dyn Database, select: &str, places: &[ListCursor]) -> Result<Vec<Row>, StoreError> {
-    let numbers = places.iter().map(|place| Param::Number(bound(place.number)));
+    let numbers = places.iter().map(|place| Param::Number(clamped(place.number)));
     let mut rows = Vec::new();
     let select = format!("{select} WHERE number");
     for_each_row(db, &select, &Vec::from_iter(numbers), |row| {
@@ -100,9 +103,9 @@ fn payment(mut row: Row) -> Result<Payment, StoreError> {
         initiator: row.take(6)?,
         idempotency_key: row.take(7)?,
         note: row.take(8)?,
-        created_ms: row.count(9)?,
-        updated_ms: row.count(10)?,
-        expires_ms: row.count(11)?,
+        created_ms: row.take_u64(9)?,
+        updated_ms: row.take_u64(10)?,
+        expires_ms: row.take_u64(11)?,
         transfers: Vec::new(),
         approvers: Vec::new(),
         versions: Vec::new(),

@@ -23,7 +23,7 @@ use crate::{
 const ID_DIGITS: usize = 8;
 
 /// The most tokens outside the policy whose accounts are derived for a search without an asset.
-const MINTS: usize = 64;
+const MAX_MINTS: usize = 64;
 
 /// Returns the ways to match a search. A payment matches if it meets all conditions of one. The
 /// most selective conditions come first.
@@ -40,7 +40,7 @@ pub(super) fn of(
         ways.extend(recipients.iter().map(|to| way(search, interpretation.clone(), *to)));
     }
     if let Ok(owner) | Err(SpellingError::Case(owner)) = Address::read(text) {
-        let named = accounts(db, owner, search, known)?.into_iter().map(Some);
+        let named = recipients_of(db, Some(owner), search, known)?.into_iter();
         let named = named.filter(|to| search.recipient.is_none() || recipients.contains(to));
         ways.extend(named.map(|to| way(search, Vec::new(), to)));
     }
@@ -87,6 +87,7 @@ fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>,
         interpretations.push(words.iter().map(|word| term(word)).collect());
     }
 
+    // The lowest and the highest id that start with the text.
     let ends = [format!("{text:0<64}"), format!("{text:f<64}")].map(hex::decode);
     let mut requests = Vec::new();
     if text.len() >= ID_DIGITS
@@ -118,14 +119,14 @@ fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>,
 fn request(search: &Search) -> Condition {
     let wallet = search.wallet.as_ref().map(|name| equal("wallet", name));
     let state = search.state.map(|state| equal("state", &state.as_str()));
-    let kept = Sql::new(
+    let is_payment = Sql::new(
         "archived_ms IS NULL AND (SELECT 1 FROM transfer_link WHERE linked = id LIMIT 1) IS NULL",
         [],
     );
     let list = Rows {
         table: "request",
         index: Some(pages::index(wallet.is_some(), state.is_some())),
-        predicate: wallet.iter().chain(&state).fold(kept, Sql::and),
+        predicate: wallet.iter().chain(&state).fold(is_payment, Sql::and),
     };
     let lookup = if wallet.is_some() || state.is_some() { Some(list.clone()) } else { None };
     Condition { lookup, list, is_ordered: true }
@@ -181,7 +182,8 @@ fn amount_range(search: &Search) -> Option<Sql> {
     Some(Sql::new("amount BETWEEN ? AND ?", ends.map(|end| Value::Bytes(terms::of_amount(end)))))
 }
 
-/// Returns the recipients that stand for an owner. Without one, the single entry matches any.
+/// Returns an address and those of its token accounts that appear in a request. Without an address,
+/// the single entry `None` matches any recipient.
 fn recipients_of(
     db: &dyn Database,
     owner: Option<Address>,
@@ -189,26 +191,16 @@ fn recipients_of(
     known: &BTreeSet<Asset>,
 ) -> Result<Vec<Option<Address>>, StoreError> {
     let Some(owner) = owner else { return Ok(vec![None]) };
-    Ok(accounts(db, owner, search, known)?.into_iter().map(Some).collect())
-}
-
-/// Returns an address and those of its token accounts that appear in a request.
-fn accounts(
-    db: &dyn Database,
-    owner: Address,
-    search: &Search,
-    known: &BTreeSet<Asset>,
-) -> Result<Vec<Address>, StoreError> {
     let mints = match (family_of_address(&owner).token_accounts(), search.asset) {
         (Some(hook), None) => mints(db, hook.asset_prefix(), known)?,
         (Some(_), Some(asset)) => token_address(asset).into_iter().collect(),
         (None, _) => Vec::new(),
     };
-    let mut accounts = vec![owner];
+    let mut accounts = vec![Some(owner)];
     for account in mints.into_iter().flat_map(|mint| token_accounts(owner, mint)) {
         let paid = "SELECT 1 FROM payment_transfer WHERE recipient = ? LIMIT 1";
         if exists(db, paid, params![account.to_string()])? {
-            accounts.push(account);
+            accounts.push(Some(account));
         }
     }
     Ok(accounts)
@@ -226,7 +218,7 @@ fn mints(
     let next = "SELECT asset FROM payment_transfer WHERE asset > ? ORDER BY asset LIMIT 1";
     let mut mints = Vec::new();
     let mut last = prefix.to_owned();
-    let mut remaining = MINTS;
+    let mut remaining = MAX_MINTS;
     while let Some(mut row) = db.row(next, params![last])? {
         last = row.take(0)?;
         if !last.starts_with(prefix) {
@@ -235,7 +227,7 @@ fn mints(
         let Ok(asset) = Asset::parse(&last) else { break };
         if !known.contains(&asset) {
             remaining =
-                remaining.checked_sub(1).ok_or(StoreError::TooManyTokens { bound: MINTS })?;
+                remaining.checked_sub(1).ok_or(StoreError::TooManyTokens { bound: MAX_MINTS })?;
         }
         if let Some(mint) = token_address(asset) {
             mints.push(mint);

@@ -1,17 +1,15 @@
 //! Stores and lists the balances that relayers report.
-//!
-//! The column `child` is the index of a deposit address, or -1 for the wallet's main address.
 
 use quorate_policy::wallet_selector::WalletSelector;
 use quorate_proto::v1;
 
 use super::{Database, Row, StoreError, exists, params, to_sql};
 use crate::{
-    store::steps::pages::bound,
+    store::steps::{increment, pages::clamped},
     transfer_machine::{NewReport, latest_report_ms},
 };
 
-/// The value of the column `child` for a wallet's main address.
+/// The column `child` for a wallet's main address. For a deposit address, it is the index.
 const MAIN_ADDRESS: i64 = -1;
 
 /// The most balances stored. Beyond it, those of further deposit addresses are dropped.
@@ -19,7 +17,8 @@ const MAX_STORED: u64 = 200_000;
 /// The most balances in a list.
 const MAX_LISTED: u32 = 10_000;
 
-/// Stores a balance, unless the stored one is from the same report or a later one.
+/// Stores a balance, unless the stored one is from the same report or a later one. A stored
+/// time beyond the last parameter comes from a clock that was ahead, and is replaced.
 const UPSERT: &str = "INSERT INTO balance (wallet, child, asset, amount, block, relayer, issued_ms) \
      VALUES (?, ?, ?, ?, ?, ?, ?) \
      ON CONFLICT (wallet, child, asset) DO UPDATE SET amount = excluded.amount, \
@@ -45,7 +44,8 @@ pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Resul
         let sql = "SELECT 1 FROM balance WHERE wallet = ? AND child = ? AND asset = ?";
         let is_new_child =
             child.is_some() && !exists(db, sql, params![wallet, index, balance.asset])?;
-        if is_new_child && count_new_child(db)? > MAX_STORED {
+        // A counter is kept because counting the rows would be slow.
+        if is_new_child && increment(db, "balances")? > MAX_STORED {
             continue;
         }
 
@@ -56,7 +56,7 @@ pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Resul
                 index,
                 balance.asset,
                 balance.amount,
-                bound(balance.block),
+                clamped(balance.block),
                 report.relayer,
                 to_sql(report.issued_ms)?,
                 to_sql(latest_report_ms(now_ms))?
@@ -64,17 +64,6 @@ pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Resul
         )?;
     }
     Ok(())
-}
-
-/// Counts a new balance of a deposit address, and returns their number. A counter is kept because
-/// counting the rows would be slow.
-fn count_new_child(db: &dyn Database) -> Result<u64, StoreError> {
-    let row = db.row(
-        "INSERT INTO meta (name, value) VALUES ('balances', 1) \
-         ON CONFLICT (name) DO UPDATE SET value = meta.value + 1 RETURNING value",
-        params![],
-    )?;
-    row.ok_or(StoreError::NotFound)?.count(0)
 }
 
 pub(in crate::store) fn list(
@@ -95,9 +84,9 @@ fn read(mut row: Row) -> Result<v1::Balance, StoreError> {
         wallet: if child == MAIN_ADDRESS { wallet } else { format!("{wallet}/{child}") },
         asset: row.take(2)?,
         amount: row.take(3)?,
-        block: row.count(4)?,
+        block: row.take_u64(4)?,
         amount_text: String::new(),
         reported_by: row.take(5)?,
-        reported_ms: row.count(6)?,
+        reported_ms: row.take_u64(6)?,
     })
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use quorate_policy::{intent::SignedIntent, payload::Payload};
 use quorate_proto::v1::CopyCursor;
 
-use super::{Database, RequestId, StoreError, exists, params};
+use super::{Database, StoreError, exists, params};
 use crate::ids::{TransferId, request_id_of};
 
 /// An archived transfer still has this row.
@@ -18,10 +18,6 @@ const HAS_REQUEST: &str = "SELECT 1 FROM request WHERE id = ?";
 /// An attempt is copied from the nodes separately for each of its transfers, so its own row does
 /// not show that this transfer has it.
 const HAS_ATTEMPT: &str = "SELECT 1 FROM transfer_link WHERE transfer = ? AND linked = ?";
-
-fn has_attempt(db: &dyn Database, id: TransferId, attempt: RequestId) -> Result<bool, StoreError> {
-    exists(db, HAS_ATTEMPT, params![id.as_bytes(), attempt.as_bytes()])
-}
 
 /// Returns the listed transfers that the store lacks, and those that lack a listed attempt.
 pub(in crate::store) fn missing_transfers(
@@ -40,9 +36,9 @@ pub(in crate::store) fn missing_transfers(
             }
             Ok(Some(Payload::Attempt(attempt))) => {
                 for claim in attempt.claims {
-                    let transfer_id = TransferId::of(&claim.transfer);
-                    if !has_attempt(db, transfer_id, request_id)? {
-                        transfers.insert(transfer_id, claim.transfer);
+                    let id = TransferId::of(&claim.transfer);
+                    if !exists(db, HAS_ATTEMPT, params![id.as_bytes(), request_id.as_bytes()])? {
+                        transfers.insert(id, claim.transfer);
                     }
                 }
             }

@@ -15,7 +15,7 @@ use crate::{
 pub(super) fn read(row: &mut Row) -> Result<Closing, StoreError> {
     let closing = ClosingRow {
         due_ms: row.take::<Option<i64>>(0)?.map(i64::unsigned_abs),
-        tries: u32::try_from(row.count(1)?).map_err(|_| UNREADABLE)?,
+        tries: u32::try_from(row.take_u64(1)?).map_err(|_| UNREADABLE)?,
         detail: row.take::<Option<_>>(2)?.unwrap_or_default(),
         waivers: row.take(3)?,
     };

@@ -2,7 +2,7 @@
 //!
 //! The column `number` orders transfers by creation. The column `changed` has the *change counter*
 //! of a transfer's last change, and rises across all transfers. `transfer_link` ties a transfer to
-//! its *retries*, the requests to pay it again. `bound` clamps a number to SQL's range.
+//! its *retries*, the requests to pay it again.
 //!
 //! The column `closes_ms` has two uses. Until a transfer ends, it is the time from which relayers
 //! no longer get it, if there is one. Afterwards it is the change counter of its end.
@@ -20,7 +20,7 @@ use crate::{
     state::State,
     store::{
         sql::AsParam as _,
-        steps::{books::head, hashes, pages::bound},
+        steps::{books::head, hashes, pages::clamped},
         transfers::{
             Change, ChangeList, OpenCount, PageBounds, QueueHead, TransferFilter, TransferPage,
         },
@@ -55,7 +55,7 @@ pub(in crate::store) fn by_id(
     }
 
     // This fails with different errors for an archived transfer and an unknown request.
-    requests::load_shown(db, id)?;
+    requests::ask_without_receipts(db, id)?.wait()?;
 
     let sql = "SELECT transfer FROM transfer_link WHERE linked = ? AND is_retry = 1";
     let mut link = db.row(sql, params![id.as_bytes()])?.ok_or(StoreError::NotFound)?;
@@ -74,13 +74,7 @@ pub(in crate::store) fn among(
     db: &dyn Database,
     ids: &[RequestId],
 ) -> Result<Vec<TransferRecord>, StoreError> {
-    let mut transfers = Vec::new();
-    for id in ids {
-        if let Some(transfer) = find(db, *id)? {
-            transfers.push(transfer);
-        }
-    }
-    Ok(transfers)
+    ids.iter().filter_map(|id| find(db, *id).transpose()).collect()
 }
 
 /// Returns one page of transfers, newest first.
@@ -90,8 +84,8 @@ pub(in crate::store) fn list(
     bounds: PageBounds,
     now_ms: u64,
 ) -> Result<TransferPage, StoreError> {
-    let before = bound(bounds.after.unwrap_or(u64::MAX));
-    let now = bound(now_ms);
+    let before = clamped(bounds.after.unwrap_or(u64::MAX));
+    let now = clamped(now_ms);
     let state = filter.state.map(TransferState::as_str);
     let hash = filter.transaction_hash.as_deref().map(hashes::normalise);
     // One more row shows whether there is a next page.
@@ -154,12 +148,12 @@ pub(in crate::store) fn unbooked(
     bounds: PageBounds,
 ) -> Result<Option<TransferPage>, StoreError> {
     let Some(books) = head::read(db)? else { return Ok(None) };
-    let Some(booked) = books.chain(chain) else { return Ok(None) };
+    let Some(covered) = books.chain(chain) else { return Ok(None) };
 
     // The change counter is a time in milliseconds. A test chain's clock can be far ahead of it.
-    let booked_ms = booked.block_ms.min(change_counter(db)?);
-    let since = bound(booked_ms.saturating_sub(MAX_BLOCK_TIME_LEAD_MS));
-    let before = bound(bounds.after.unwrap_or(u64::MAX));
+    let covered_ms = covered.block_ms.min(change_counter(db)?);
+    let since = clamped(covered_ms.saturating_sub(MAX_BLOCK_TIME_LEAD_MS));
+    let before = clamped(bounds.after.unwrap_or(u64::MAX));
     let sql = "SELECT id, number, wallet, progress FROM transfer INDEXED BY transfer_changed \
          WHERE changed >= ? AND wallet = ? AND state = 'final' AND number < ? ORDER BY number DESC";
 
@@ -167,7 +161,7 @@ pub(in crate::store) fn unbooked(
     let mut rows = Vec::new();
     for mut row in db.rows(sql, params![since, wallet, before])? {
         let progress = decode_progress(row.take(3)?)?;
-        if progress.report.is_some_and(|report| report.block > booked.block) {
+        if progress.report.is_some_and(|report| report.block > covered.block) {
             rows.push(row);
         }
         // One more row shows that there is a next page.
@@ -188,14 +182,14 @@ pub(in crate::store) fn poll(
     now_ms: u64,
 ) -> Result<TransferPage, StoreError> {
     let limit = bounds.limit.saturating_add(1);
-    let after = bound(bounds.after.unwrap_or(since));
+    let after = clamped(bounds.after.unwrap_or(since));
     let rows = if since == 0 {
         // A transfer keeps its number when it changes, so paging misses none.
         let sql = format!(
             "SELECT id, number, wallet FROM transfer INDEXED BY transfer_open \
              WHERE number > ? AND {OPEN} ORDER BY number LIMIT ?"
         );
-        db.rows(&sql, params![after, bound(now_ms), limit])?
+        db.rows(&sql, params![after, clamped(now_ms), limit])?
     } else {
         let sql =
             "SELECT id, changed, wallet FROM transfer WHERE changed > ? ORDER BY changed LIMIT ?";
@@ -217,7 +211,7 @@ fn page(
 
     for (count, mut row) in (0..).zip(rows) {
         let id = row.take(0)?;
-        let cursor = row.count(1)?;
+        let cursor = row.take_u64(1)?;
         let wallet: String = row.take(2)?;
         if count >= bounds.limit {
             page.next = last_cursor;
@@ -280,7 +274,7 @@ pub(in crate::store) fn changes(db: &dyn Database, since: u64) -> Result<ChangeL
         return Ok(list);
     }
 
-    for mut row in db.rows(CHANGES, params![bound(since)])? {
+    for mut row in db.rows(CHANGES, params![clamped(since)])? {
         let request_state = State::parse(&row.take::<String>(1)?);
         let state = row.take::<Option<String>>(2)?.and_then(|name| TransferState::parse(&name));
         list.changes.push(Change {
@@ -304,9 +298,9 @@ pub(in crate::store) fn queue_heads(
     );
 
     let mut heads = BTreeMap::new();
-    for mut row in db.rows(&sql, params![bound(now_ms)])? {
+    for mut row in db.rows(&sql, params![clamped(now_ms)])? {
         let wallet = row.take(0)?;
-        heads.insert(wallet, QueueHead { id: row.take(1)?, since_ms: row.count(2)? });
+        heads.insert(wallet, QueueHead { id: row.take(1)?, since_ms: row.take_u64(2)? });
     }
     Ok(heads)
 }
@@ -321,9 +315,9 @@ pub(in crate::store) fn open_counts(
     );
 
     let mut counts = Vec::new();
-    for mut row in db.rows(&sql, params![bound(now_ms)])? {
+    for mut row in db.rows(&sql, params![clamped(now_ms)])? {
         let state = TransferState::parse(&row.take::<String>(0)?).ok_or(UNREADABLE)?;
-        counts.push(OpenCount { state, count: row.count(1)?, oldest_ms: row.count(2)? });
+        counts.push(OpenCount { state, count: row.take_u64(1)?, oldest_ms: row.take_u64(2)? });
     }
     Ok(counts)
 }

@@ -28,7 +28,7 @@ const RENEWAL_MS: u64 = 5_000;
 /// The time after a caller's last request for which a row is kept.
 const RETENTION_MS: u64 = 60_000;
 /// The most rows.
-const MAX_STORED: u32 = 20_000;
+const MAX_STORED: usize = 20_000;
 /// The most queries in a list.
 const MAX_LISTED: usize = 256;
 
@@ -76,7 +76,12 @@ impl QuoteRequest {
             params![now, now, account, asset],
         )?;
         if changed.wait()? == 0 {
-            check_not_full(db)?;
+            let stored = db.row("SELECT count(*) FROM quote", params![])?;
+            if stored.ok_or(StoreError::NotFound)?.take_u64(0)? >= MAX_STORED as u64 {
+                let what = "the number of recent quotes";
+                return Err(StoreError::Full { what, bound: MAX_STORED });
+            }
+
             let no_quote: Vec<u8> = Vec::new();
             db.change(
                 "INSERT INTO quote (account, asset, wallet, wanted_ms, touched_ms, issued_ms, quote) \
@@ -103,7 +108,8 @@ impl QuoteRequest {
             }
             _ => None,
         };
-        Ok(Some(QuoteRow { stored: StoredQuote { quote, wanted_ms }, touched_ms: row.count(1)? }))
+        let stored = StoredQuote { quote, wanted_ms };
+        Ok(Some(QuoteRow { stored, touched_ms: row.take_u64(1)? }))
     }
 
     const fn age_ms(&self, time_ms: u64) -> u64 {
@@ -113,15 +119,6 @@ impl QuoteRequest {
         }
         self.now_ms.saturating_sub(time_ms)
     }
-}
-
-fn check_not_full(db: &dyn Database) -> Result<(), StoreError> {
-    let mut row = db.row("SELECT count(*) FROM quote", params![])?.ok_or(StoreError::NotFound)?;
-    if row.count(0)? >= MAX_STORED.into() {
-        let bound = usize::try_from(MAX_STORED).unwrap_or(usize::MAX);
-        return Err(StoreError::Full { what: "the number of recent quotes", bound });
-    }
-    Ok(())
 }
 
 /// Returns the quotes of these wallets that callers wait for. The newest come first, so that those

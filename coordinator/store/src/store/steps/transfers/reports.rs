@@ -103,7 +103,7 @@ impl Lease {
             return Ok(LeaseState::Claimable);
         };
         let is_ours = row.take::<String>(0)? == self.instance;
-        let expires_ms = row.count(1)?;
+        let expires_ms = row.take_u64(1)?;
 
         // Only a clock that was ahead can have granted a lease for so much longer than needed.
         if expires_ms > self.until_ms.saturating_add(MAX_SKEW_MS) {
