@@ -132,13 +132,13 @@ fn leave_running(
 ) -> Result<String> {
     let dir = place.keep();
 
-    let more = chain.as_ref().map(ChainServices::connection).unwrap_or_default();
+    let chain_lines = chain.as_ref().map(ChainServices::connection).unwrap_or_default();
     let mut ids = cluster.process_ids();
     ids.extend(chain.iter().flat_map(ChainServices::process_ids));
     let pids = Vec::from_iter(ids.iter().map(ToString::to_string)).join(" ");
 
     write_pins(&dir)?;
-    let connection = connection(&dir, &pids, cluster.id(), web, more)?;
+    let connection = connection(&dir, &pids, cluster.id(), web, chain_lines)?;
     std::fs::write(&args.connection, connection)
         .map_err(|error| DemoError::write(&args.connection, &error))?;
 
@@ -221,7 +221,7 @@ fn connection(
     pids: &str,
     cluster_id: &str,
     web: &WebListener,
-    more: Vec<(&str, String)>,
+    chain_lines: Vec<(&str, String)>,
 ) -> Result<String> {
     let dir = std::path::absolute(dir)
         .map_err(|error| DemoError::failed(format_args!("{}: {error}", dir.display())))?;
@@ -243,7 +243,7 @@ fn connection(
     ];
     lines.extend(story::chains::destinations());
     lines.extend(story::settlement::destinations());
-    lines.extend(more);
+    lines.extend(chain_lines);
 
     let mut text =
         String::from("# Connection details of a running demo cluster, read by the examples.\n");

@@ -1,5 +1,5 @@
-//! `quorate cluster drill`: rehearses disaster recovery with this binary on this machine, using a shadow
-//! key in a temporary cluster.
+//! `quorate cluster drill`: rehearses disaster recovery with this binary on this machine, using a
+//! throwaway key, the *shadow key*, in a temporary cluster.
 //!
 //! No real cluster is touched. The steps follow the runbooks, and the times are measured on this
 //! machine.
@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 use crate::{
     DemoError, Result,
     args::{DrillCommand, Loss},
-    local::{Key, LocalCluster, executable, free_address, temporary_dir},
+    local::{ACTIVE_POLICY, Key, LocalCluster, executable, free_address, temporary_dir},
     transactions::solana::transfer,
 };
 
@@ -63,7 +63,7 @@ pub async fn run(command: &DrillCommand, output: Output) -> Result<Reply> {
 struct Drill {
     cluster: LocalCluster,
     output: Output,
-    step: Instant,
+    step_started: Instant,
     steps: Vec<(&'static str, Duration)>,
     payments: u8,
     key: Key,
@@ -72,15 +72,15 @@ struct Drill {
 impl Drill {
     /// Ends a step and prints its duration.
     fn done(&mut self, what: &'static str) {
-        let took = self.step.elapsed();
-        self.step = Instant::now();
+        let took = self.step_started.elapsed();
+        self.step_started = Instant::now();
         let text = format!("{:>8.2} s  {what}", took.as_secs_f64());
         self.output.say(&text);
         self.steps.push((what, took));
     }
 
     async fn begin(mut cluster: LocalCluster, output: Output) -> Result<Self> {
-        let step = Instant::now();
+        let step_started = Instant::now();
         cluster.start_coordinator()?;
         for node in HOLDERS {
             cluster.start_node(node)?;
@@ -88,7 +88,7 @@ impl Drill {
         cluster.connected(HOLDERS.len()).await?;
         let key = cluster.create_key_on(&HOLDERS.map(u32::from), SHADOW, "ed25519", 2).await?;
 
-        let mut drill = Self { cluster, output, step, steps: Vec::new(), payments: 0, key };
+        let mut drill = Self { cluster, output, step_started, steps: Vec::new(), payments: 0, key };
         drill.install_policy().await?;
         drill.done("a shadow cluster with a 2-of-3 shadow key is running");
         drill.sign().await?;
@@ -115,7 +115,7 @@ impl Drill {
             self.payments = self.payments.saturating_add(1);
             match self.pay().await {
                 Err(DemoError::Client(error))
-                    if may_pass(&error) && started.elapsed() < TIMEOUT =>
+                    if is_temporary(&error) && started.elapsed() < TIMEOUT =>
                 {
                     tokio::time::sleep(Duration::from_millis(500)).await;
                 }
@@ -156,9 +156,9 @@ impl Drill {
         self.done("started node 4");
         let change = Change {
             members: BTreeSet::from([1, 2, SPARE]),
-            threshold: 0,
             dealers: BTreeSet::from([1, 2]),
             fresh_pairs: true,
+            ..Change::default()
         };
         self.reshare(&change, &["alice", "bob"]).await?;
         self.done("replaced node 3 with node 4, authorised by two governors");
@@ -242,7 +242,7 @@ impl Drill {
     /// ones.
     async fn install_again(&self) -> Result<()> {
         let client = self.cluster.client("operator").await?;
-        if client.policy(0).await.is_ok_and(|policy| policy.active) {
+        if client.policy(ACTIVE_POLICY).await.is_ok_and(|policy| policy.active) {
             return Ok(());
         }
         self.install_policy().await
@@ -276,7 +276,7 @@ impl Drill {
 }
 
 /// Returns whether a payment may be signed later, while the cluster recovers.
-const fn may_pass(error: &Error) -> bool {
+const fn is_temporary(error: &Error) -> bool {
     matches!(
         error,
         Error::Retry(_)

@@ -40,6 +40,8 @@ pub use self::{
 };
 use crate::{DemoError, Result};
 
+/// The version number that asks the coordinator for the policy in force.
+pub(crate) const ACTIVE_POLICY: u64 = 0;
 /// Time allowed for the services to connect.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Polling interval while waiting for them.
@@ -52,6 +54,7 @@ pub struct LocalCluster {
     made: Trial,
     nodes: BTreeMap<u16, Process>,
     coordinators: BTreeMap<u16, Process>,
+    /// Whether the services can be released, to keep running after this process exits.
     may_outlive: bool,
 }
 
@@ -149,23 +152,23 @@ impl LocalCluster {
 
     /// Waits until exactly `count` nodes are connected to each running coordinator.
     pub async fn connected(&mut self, count: usize) -> Result<()> {
-        let mut last = "no coordinator is running".to_owned();
+        let mut why = "no coordinator is running".to_owned();
         let started = Instant::now();
         while started.elapsed() < TIMEOUT {
             self.check()?;
             match self.count_connected().await {
                 Ok(counts) => match counts.iter().find(|connected| **connected != count) {
-                    Some(connected) => last = format!("{connected} of {count} nodes are connected"),
+                    Some(connected) => why = format!("{connected} of {count} nodes are connected"),
                     None if counts.is_empty() => {}
                     None => return Ok(()),
                 },
-                Err(error) => last = error.to_string(),
+                Err(error) => why = error.to_string(),
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(Fail::new(
             Exit::Unavailable,
-            format_args!("the cluster is not ready after {} s: {last}", TIMEOUT.as_secs()),
+            format_args!("the cluster is not ready after {} s: {why}", TIMEOUT.as_secs()),
         )
         .hint(format_args!("read the logs under {}", self.layout().root().display()))
         .into())
@@ -211,7 +214,7 @@ impl LocalCluster {
         self.create_key_on(&[], name, scheme, threshold).await
     }
 
-    /// Creates a key on some of the nodes.
+    /// Creates a key on these nodes, or on all if `nodes` is empty.
     pub async fn create_key_on(
         &self,
         nodes: &[u32],
@@ -261,7 +264,8 @@ impl LocalCluster {
 
         let started = Instant::now();
         while started.elapsed() < TIMEOUT {
-            if client.policy(0).await.is_ok_and(|policy| policy.hash[..] == hash.as_bytes()[..]) {
+            let active = client.policy(ACTIVE_POLICY).await;
+            if active.is_ok_and(|policy| policy.hash[..] == hash.as_bytes()[..]) {
                 return Ok(hash);
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -21,6 +21,7 @@ pub const TASKS: &str = "tasks.txt";
 const MAX_FILE: u64 = 1024 * 1024;
 
 const HOUR_MS: u64 = 3_600_000;
+/// In hours.
 const DAY: u64 = 24;
 
 /// Tasks, with their deadlines in hours after opening. See docs/runbooks/incident.md.

@@ -26,3 +26,6 @@ pub use self::{
     error::{Error, ErrorKind},
     files::open_log,
 };
+
+/// The version number that asks the coordinator for the policy in force.
+const ACTIVE_POLICY: u64 = 0;

@@ -1,7 +1,8 @@
 //! The directory of a cluster's CA, and what its operator does there.
 //!
-//! A holder is known in two ways. `cluster init` leaves a *local holder*'s directory next to the
-//! CA's; every other holder has a record in `ca/issued`, which supersedes such a directory.
+//! A *holder* is a service or person with a certificate. `cluster init` leaves a *local holder*'s
+//! directory next to the CA's. Every other holder has a *record*, a file in `ca/issued` with all its
+//! certificates, which supersedes such a directory.
 
 mod batch;
 mod coordinator_key;
@@ -144,7 +145,7 @@ impl ClusterDir {
         serials.sort();
         serials.dedup();
         let number = number.saturating_add(1);
-        // An earlier end than the present one would be a surprise.
+        // A new list never expires before the one that it replaces.
         let validity = Validity { until: validity.until.max(next_update), ..validity };
 
         replace_public(&self.layout.crl(), &issuer.revocation_list(&serials, number, validity)?)?;

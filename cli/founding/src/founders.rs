@@ -259,6 +259,7 @@ fn claim_unique<'a>(
     request: &Request,
     top_up: Option<&ServiceKey>,
 ) -> Result<()> {
+    // Each value that no two parties may share, with the word for it in the error.
     let mut unique = vec![("TLS key", format!("pin {}", request.pin()))];
     if let Party::Node { identity, exchange, .. } = request.party {
         unique.push(("key", CredentialKey::Ed25519(identity).material()));

@@ -1,12 +1,13 @@
 //! Moves services' directories to the locations that their units use.
 //!
-//! The configuration is copied and is read-only for the service. The store and its companion files
-//! are moved, because a node must never have two stores.
+//! The *settings*, which are the configuration and the files that it names, are copied and are
+//! read-only for the service. The *state*, which is the store and its companion files, is moved,
+//! because a node must never have two stores.
 //!
 //! A file is deleted only if it has an identical installed copy, and the installed configuration
 //! appears only after the old store is gone. A repeat therefore resumes after any of these steps:
 //!
-//! 1. Build drafts of both directories.
+//! 1. Build both directories under temporary names, as *drafts*.
 //! 2. Rename the state's draft. From here on, a repeat keeps the configuration's draft.
 //! 3. Delete the old store.
 //! 4. Rename the configuration's draft.
@@ -195,12 +196,12 @@ impl Installation {
     /// Fails unless the destinations hold this service, with a copy of every file of the source.
     fn check_copies(&self) -> Result<()> {
         let plan = &self.plan;
-        let is_named = self.settings.symlink_metadata().is_ok();
-        let settings = if is_named { self.settings.clone() } else { draft_path(&self.settings) };
+        let is_renamed = self.settings.symlink_metadata().is_ok();
+        let settings = if is_renamed { self.settings.clone() } else { draft_path(&self.settings) };
         let has_copy =
             |(name, from): (&String, &PathBuf)| copy::is_copied(from, &settings.join(name));
         if !self.state.is_dir() || !plan.settings.iter().all(has_copy) {
-            let place = if is_named { &self.settings } else { &self.state };
+            let place = if is_renamed { &self.settings } else { &self.state };
             return Err(Error::invalid(format_args!("{} already exists", place.display())).hint(
                 "nothing is ever overwritten: for another service, choose another instance name with --name",
             ));

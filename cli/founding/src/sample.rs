@@ -1,7 +1,5 @@
 //! Generated policy documents: the first policy of a new cluster, and the demo's.
 
-use std::fmt::Write as _;
-
 use quorate_policy::{
     chain::{Chain, implementation},
     cluster::ClusterFile,
@@ -81,9 +79,9 @@ impl SampleWallet {
     pub fn solana(
         id: &str,
         key_id: [u8; 32],
-        to: (&str, [u8; 32]),
+        (label, address): (&str, [u8; 32]),
         (daily, large): (u64, u64),
-        lock: &str,
+        delay: &str,
     ) -> Self {
         Self {
             id: id.to_owned(),
@@ -92,9 +90,9 @@ impl SampleWallet {
             chain: "solana:localnet".to_owned(),
             kinds: vec!["transfer"],
             max_fee: 1_000_000,
-            addresses: vec![(to.0.to_owned(), bs58::encode(to.1).into_string())],
+            addresses: vec![(label.to_owned(), bs58::encode(address).into_string())],
             assets: vec![SampleAsset { name: "native".to_owned(), daily, large }],
-            lock: lock.to_owned(),
+            lock: delay.to_owned(),
             window: "24h".to_owned(),
         }
     }
@@ -156,10 +154,8 @@ impl Sample {
     /// Renders the policy of a trial cluster, whose secrets are all on one machine, as TOML.
     #[must_use]
     pub fn render(&self) -> String {
-        let mut text = String::new();
         let machines = [(INITIATOR.to_owned(), self.initiator)];
-        // Writing to a string cannot fail.
-        let _infallible = self.write(&machines, TRIAL_ACKNOWLEDGEMENTS, &mut text);
+        let mut text = self.settings() + TRIAL_ACKNOWLEDGEMENTS + &self.entries(&machines);
         if self.wallets.is_empty() {
             text.push_str(TEMPLATE);
         }
@@ -167,59 +163,61 @@ impl Sample {
     }
 
     /// Renders a founded cluster's policy, with these machines by id and public key.
-    #[must_use]
-    pub fn render_with_machines(&self, machines: &[(String, [u8; 32])]) -> String {
-        let mut text = String::new();
-        // Writing to a string cannot fail.
-        let _infallible = self.write(machines, "", &mut text);
-        text
+    pub(crate) fn render_with_machines(&self, machines: &[(String, [u8; 32])]) -> String {
+        self.settings() + &self.entries(machines)
     }
 
-    fn write(
-        &self,
-        machines: &[(String, [u8; 32])],
-        ledger_lines: &str,
-        to: &mut String,
-    ) -> std::fmt::Result {
-        writeln!(to, "# Signing policy. Requests that no rule allows are denied.")?;
-        writeln!(to, "schema = {CURRENT_SCHEMA}\npolicy_id = \"{GROUP}\"\nversion = 1")?;
-        writeln!(to, "cluster_id = \"{}\"", self.cluster)?;
-        writeln!(to, "not_before = \"{}\"\n", time::format_utc(self.not_before_ms))?;
+    /// Renders the start of the policy, which ends inside the `[ledger]` table.
+    fn settings(&self) -> String {
+        let Self { cluster, loosen_delay, unfreeze_delay, quota_holders, .. } = self;
+        let not_before = time::format_utc(self.not_before_ms);
+        let quorum_of = |min: u16| format!(r#"quorum = [{{ group = "{GROUP}", min = {min} }}]"#);
+        let any_one = quorum_of(1);
+        let quorum = quorum_of(self.quorum);
+        let export_line = match self.exports {
+            0 => String::new(),
+            min => format!("export = {{ {} }}\n", quorum_of(min)),
+        };
 
-        let quorum = |min| format!("quorum = [{{ group = \"{GROUP}\", min = {min} }}]");
-        writeln!(to, "[governance]")?;
-        writeln!(to, "tighten = {{ {} }}", quorum(1))?;
-        writeln!(to, "loosen = {{ {}, delay = \"{}\" }}", quorum(self.quorum), self.loosen_delay)?;
-        if self.exports > 0 {
-            writeln!(to, "export = {{ {} }}", quorum(self.exports))?;
-        }
-        writeln!(to, "freeze = {{ any_of = [\"{GROUP}\"] }}")?;
-        writeln!(
-            to,
-            "unfreeze = {{ {}, delay = \"{}\" }}",
-            quorum(self.quorum),
-            self.unfreeze_delay
-        )?;
+        format!(
+            r#"# Signing policy. Requests that no rule allows are denied.
+schema = {CURRENT_SCHEMA}
+policy_id = "{GROUP}"
+version = 1
+cluster_id = "{cluster}"
+not_before = "{not_before}"
 
-        writeln!(
-            to,
-            "\n# Nodes that track rolling spending limits. Update this list when you replace a node."
-        )?;
-        writeln!(to, "[ledger]\nnodes = {:?}", self.quota_holders)?;
-        to.push_str(ledger_lines);
+[governance]
+tighten = {{ {any_one} }}
+loosen = {{ {quorum}, delay = "{loosen_delay}" }}
+{export_line}freeze = {{ any_of = ["{GROUP}"] }}
+unfreeze = {{ {quorum}, delay = "{unfreeze_delay}" }}
 
-        for person in &self.people {
-            writeln!(to, "\n[[person]]\nid = \"{}\"\ngroups = [\"{GROUP}\"]", person.id)?;
-            for (id, key) in &person.credentials {
-                writeln!(to, "[[person.credential]]\nid = \"{id}\"")?;
-                writeln!(to, "{}", key.toml_pairs().join("\n"))?;
+# Nodes that track rolling spending limits. Update this list when you replace a node.
+[ledger]
+nodes = {quota_holders:?}
+"#
+        )
+    }
+
+    /// Renders the people, these machines and the wallets.
+    fn entries(&self, machines: &[(String, [u8; 32])]) -> String {
+        let mut text = String::new();
+        for SamplePerson { id, credentials } in &self.people {
+            text += &format!("\n[[person]]\nid = \"{id}\"\ngroups = [\"{GROUP}\"]\n");
+            for (id, key) in credentials {
+                let key_lines = key.toml_pairs().join("\n");
+                text += &format!("[[person.credential]]\nid = \"{id}\"\n{key_lines}\n");
             }
         }
-
         for (id, key) in machines {
-            writeln!(to, "\n[[machine]]\nid = \"{id}\"\nkey = \"{}\"", hex::encode(key))?;
+            text += &format!("\n[[machine]]\nid = \"{id}\"\nkey = \"{}\"\n", hex::encode(key));
         }
-        self.wallets.iter().try_for_each(|wallet| wallet.write(self.not_before_ms, to))
+        for wallet in &self.wallets {
+            text += &wallet.tables(self.not_before_ms);
+            text += &wallet.rules();
+        }
+        text
     }
 }
 
@@ -232,78 +230,79 @@ pub fn first_policy(cluster: &ClusterFile, machines: &[(String, [u8; 32])]) -> S
     sample.render_with_machines(machines)
 }
 
-impl SampleWallet {
-    fn write(&self, added_ms: u64, to: &mut String) -> std::fmt::Result {
-        let Self { id, chain, lock, window, .. } = self;
-        let added = time::format_utc(added_ms);
-        let quoted = |names: &mut dyn Iterator<Item = &str>| {
-            names.map(|name| format!("\"{name}\"")).collect::<Vec<_>>().join(", ")
-        };
-        let paying = self.kinds.iter().copied();
-        let kinds = quoted(&mut paying.filter(|kind| *kind != OWN_ACCOUNT));
-        let assets = quoted(&mut self.assets.iter().map(|asset| asset.name.as_str()));
+fn quoted_list<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    Vec::from_iter(names.map(|name| format!("\"{name}\""))).join(", ")
+}
 
-        writeln!(
-            to,
-            "\n[[wallet]]\nid = \"{id}\"\nkey_id = \"{}\"\npath = \"{}\"",
-            hex::encode(self.key_id),
-            self.path
-        )?;
-        writeln!(to, "chain = \"{chain}\"\nkinds = [{kinds}]\nmax_fee = \"{}\"", self.max_fee)?;
+impl SampleWallet {
+    fn payment_kinds(&self) -> String {
+        quoted_list(self.kinds.iter().copied().filter(|kind| *kind != OWN_ACCOUNT))
+    }
+
+    /// Renders the wallet and its allow-listed addresses.
+    fn tables(&self, added_ms: u64) -> String {
+        let Self { id, path, chain, max_fee, .. } = self;
+        let key_id = hex::encode(self.key_id);
+        let kinds = self.payment_kinds();
+        let mut text = format!(
+            "\n[[wallet]]\nid = \"{id}\"\nkey_id = \"{key_id}\"\npath = \"{path}\"\n\
+             chain = \"{chain}\"\nkinds = [{kinds}]\nmax_fee = \"{max_fee}\"\n"
+        );
         if Chain::parse(chain)
             .is_ok_and(|chain| implementation(chain.family()).info().has_replacements)
         {
-            writeln!(to, "max_replacement_fee = \"{}\"", self.max_fee)?;
+            text += &format!("max_replacement_fee = \"{max_fee}\"\n");
         }
 
+        let assets = quoted_list(self.assets.iter().map(|asset| asset.name.as_str()));
+        let added = time::format_utc(added_ms);
         for (label, address) in &self.addresses {
-            writeln!(to, "\n[[address]]\nlabel = \"{label}\"\nchain = \"{chain}\"")?;
-            writeln!(to, "to = \"{address}\"\nassets = [{assets}]")?;
-            writeln!(to, "added = \"{added}\"\nusable_after = \"{added}\"")?;
+            text += &format!(
+                "\n[[address]]\nlabel = \"{label}\"\nchain = \"{chain}\"\nto = \"{address}\"\n\
+                 assets = [{assets}]\nadded = \"{added}\"\nusable_after = \"{added}\"\n"
+            );
         }
+        text
+    }
 
-        writeln!(to, "\n[[rule]]\nid = \"{id}-payouts\"\neffect = \"allow\"")?;
-        writeln!(
-            to,
-            "match = {{ wallet = \"{id}\", kind = [{kinds}], to = \"allowlist\", initiator = [\"{INITIATOR}\"] }}"
-        )?;
-        let limit = |asset: &SampleAsset| {
+    /// Renders the rules for all payouts, for the wallet's own accounts, and for large payouts.
+    fn rules(&self) -> String {
+        let Self { id, lock, window, .. } = self;
+        let rule = |name: &str, matches: &str| {
             format!(
-                "{{ scope = \"wallet\", window = \"{window}\", asset = \"{}\", max = \"{}\" }}",
-                asset.name, asset.daily
+                "\n[[rule]]\nid = \"{id}-{name}\"\neffect = \"allow\"\n\
+                 match = {{ wallet = \"{id}\", {matches} }}\n"
             )
         };
-        writeln!(to, "limits = [")?;
-        for asset in &self.assets {
-            writeln!(to, "  {},", limit(asset))?;
-        }
-        writeln!(to, "]")?;
+        let limit = |SampleAsset { name, daily, .. }: &SampleAsset| {
+            format!(
+                r#"{{ scope = "wallet", window = "{window}", asset = "{name}", max = "{daily}" }}"#
+            )
+        };
+        let kinds = self.payment_kinds();
+        let payouts = format!(r#"kind = [{kinds}], to = "allowlist", initiator = ["{INITIATOR}"]"#);
+
+        let mut text = rule("payouts", &payouts);
+        let limits: String =
+            self.assets.iter().map(|asset| format!("  {},\n", limit(asset))).collect();
+        text += &format!("limits = [\n{limits}]\n");
 
         if self.kinds.contains(&OWN_ACCOUNT) {
-            let coins = self.assets.iter().filter(|asset| asset.name == "native");
-            let limits: Vec<String> = coins.map(limit).collect();
-            writeln!(to, "\n[[rule]]\nid = \"{id}-own\"\neffect = \"allow\"")?;
-            writeln!(
-                to,
-                "match = {{ wallet = \"{id}\", kind = \"{OWN_ACCOUNT}\", initiator = [\"{INITIATOR}\"] }}"
-            )?;
-            writeln!(to, "limits = [{}]", limits.join(", "))?;
+            text +=
+                &rule("own", &format!(r#"kind = "{OWN_ACCOUNT}", initiator = ["{INITIATOR}"]"#));
+            let native = self.assets.iter().filter(|asset| asset.name == "native");
+            text += &format!("limits = [{}]\n", Vec::from_iter(native.map(limit)).join(", "));
         }
 
-        for (number, asset) in (1_u32..).zip(&self.assets) {
-            writeln!(to, "\n[[rule]]\nid = \"{id}-large-{number}\"\neffect = \"allow\"")?;
-            writeln!(
-                to,
-                "match = {{ wallet = \"{id}\", kind = [{kinds}], to = \"allowlist\", initiator = [\"{INITIATOR}\"], asset = \"{}\", amount_over = \"{}\" }}",
-                asset.name, asset.large
-            )?;
-            writeln!(
-                to,
-                "require = [{{ group = \"{GROUP}\", min = 2, exclude = \"initiator\" }}]"
-            )?;
-            writeln!(to, "delay = \"{lock}\"\nexpires = \"24h\"")?;
+        for (number, SampleAsset { name, large, .. }) in (1_u32..).zip(&self.assets) {
+            let matches = format!(r#"{payouts}, asset = "{name}", amount_over = "{large}""#);
+            text += &rule(&format!("large-{number}"), &matches);
+            text += &format!(
+                "require = [{{ group = \"{GROUP}\", min = 2, exclude = \"initiator\" }}]\n\
+                 delay = \"{lock}\"\nexpires = \"24h\"\n"
+            );
         }
-        Ok(())
+        text
     }
 }
 

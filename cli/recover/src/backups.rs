@@ -1,7 +1,8 @@
 //! Selects a threshold of backups of one sharing, and rebuilds their key.
 //!
-//! Every sharing of a key gives the same secret, so the newest complete one is used. A file that is
-//! unusable is reported, and fails the command only if the others do not suffice.
+//! A *sharing* is the set of shares from one attempt at one epoch. Every sharing of a key gives the
+//! same secret, so the newest complete one is used. A file that is unusable is reported, and fails
+//! the command only if the others do not suffice.
 
 use std::{
     cmp::Reverse,
@@ -97,7 +98,7 @@ pub fn recover(
         let share = match decrypt(file, recovery_keys) {
             Ok(share) => share,
             Err(problem) => {
-                skipped.add(named(path, problem));
+                skipped.add(error_in(path, problem));
                 continue;
             }
         };
@@ -161,7 +162,7 @@ pub(crate) fn list(paths: &[PathBuf], extension: &str) -> Result<BTreeSet<PathBu
 
 pub(crate) fn read(path: &Path) -> Result<BackupFile, Error> {
     BackupFile::parse_saved(&input::read(path, BACKUP_FILE)?)
-        .map_err(|problem| named(path, problem))
+        .map_err(|problem| error_in(path, problem))
 }
 
 /// Keeps the backups of the wanted key, or of the only key.
@@ -182,7 +183,7 @@ fn select_key(
                 true
             }
             Err(problem) => {
-                skipped.add(named(path, problem));
+                skipped.add(error_in(path, problem));
                 false
             }
         }
@@ -249,6 +250,6 @@ fn too_few(sets: &[ShareSet]) -> Error {
     }
 }
 
-fn named(path: &Path, problem: Problem) -> Error {
-    Error::from(shelf::named(path, problem))
+fn error_in(path: &Path, problem: Problem) -> Error {
+    shelf::named(path, problem).into()
 }

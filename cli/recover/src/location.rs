@@ -2,6 +2,8 @@
 //!
 //! `--wallet` never drops an address silently. It takes the wallet from the newest policy version
 //! that has it, and warns of every address that the run leaves out.
+//!
+//! A *change bound* is a wallet's `max_change_index`: the last child index that may receive change.
 
 use std::{collections::BTreeSet, fmt, path::PathBuf};
 
@@ -76,9 +78,9 @@ impl WalletLocation {
     ) -> Result<Self, Error> {
         let name = query.name;
         let policies = records::attested_policies(reporter, backups)?;
-        let source =
+        let naming_policy =
             policies.iter().find(|policy| Self::in_policy(&policy.document, name).is_some());
-        let attesters = source.map(|policy| policy.attesters.clone()).unwrap_or_default();
+        let attesters = naming_policy.map(|policy| policy.attesters.clone()).unwrap_or_default();
         let versions = Vec::from_iter(policies.into_iter().map(|policy| policy.document));
 
         let (mut wallet, warnings) = Self::newest(&versions, name)?;

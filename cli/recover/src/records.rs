@@ -61,6 +61,7 @@ pub(crate) fn attested_policies(
 ) -> Result<Vec<AttestedPolicy>, Error> {
     let authors = backup_authors(paths)?;
     let mut attesters = BTreeMap::<_, BTreeSet<NodeId>>::new();
+    // By record ID: the first file that has the version, and its document if that parses.
     let mut documents = BTreeMap::new();
     for path in list(paths)? {
         let skip = |error: &Error| reporter.warn(&format!("skipped {error}"));

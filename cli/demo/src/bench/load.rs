@@ -159,11 +159,8 @@ impl Load {
 
         let mut all = Measurements::default();
         for worker in workers {
-            all.merge(
-                worker.await.map_err(|error| {
-                    DemoError::failed(format_args!("a worker stopped: {error}"))
-                })?,
-            );
+            let stopped = |error| DemoError::failed(format_args!("a worker stopped: {error}"));
+            all.merge(worker.await.map_err(stopped)?);
         }
         Ok((all, started.elapsed()))
     }
@@ -196,6 +193,7 @@ impl Load {
     fn transaction(&self, number: u64) -> Result<Vec<u8>> {
         match self.transfer {
             TransferKind::Ethereum { chain_id, to } => {
+                // Each run starts at a random nonce, halved so that the sum cannot overflow.
                 let start =
                     u64::from_be_bytes(self.run_id.first_chunk().copied().unwrap_or_default());
                 Ok(ethereum(chain_id, start / 2 + number, TRANSFER_GAS, to, 1, Vec::new()))

@@ -91,11 +91,11 @@ fn token() -> String {
     Address::Ethereum(TOKEN).to_string()
 }
 
-/// Returns the tables with which a relayer or watcher reaches the chain, given its own keys of the
-/// chain's table.
-fn chain_tables(anvil: &Anvil, keys: &str) -> String {
+/// Returns the tables with which a relayer or watcher reaches the chain. `settings` are further
+/// lines of the chain's table.
+fn chain_tables(anvil: &Anvil, settings: &str) -> String {
     format!(
-        "[chain.local]\nid = \"ethereum:{CHAIN_ID}\"\npoll_interval = \"200ms\"\n{keys}\n\n\
+        "[chain.local]\nid = \"ethereum:{CHAIN_ID}\"\npoll_interval = \"200ms\"\n{settings}\n\n\
          [endpoint.anvil]\nchain = \"local\"\nurl = \"{}\"\n",
         anvil.url()
     )
@@ -152,8 +152,8 @@ impl ChainServices {
         let mut relayer = LocalRelayer::create(executable, cluster, RELAYER)?;
         let gas_key = people::new_key(&relayer.dir().join("gas.key"))?;
         sample.wallets.retain(|wallet| wallet.id != ETHEREUM);
-        let keys = (relayer.public_key(), hex::encode(gas_key));
-        let text = super::story::policy_text(&sample) + &policy::tables(&sample, key, &keys)?;
+        let tables = policy::tables(&sample, key, &relayer.public_key(), &hex::encode(gas_key))?;
+        let text = super::story::policy_text(&sample) + &tables;
         cluster.install_text(&sample, &edit_policy(text)).await?;
 
         let client = cluster.client("client").await?;

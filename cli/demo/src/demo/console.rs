@@ -16,7 +16,7 @@ use super::{DemoDir, WebListener, chain::ChainServices, leave_running, report::R
 use crate::{
     DemoError, Result,
     args::DemoArgs,
-    local::{Key, LocalCluster, anvil::require_anvil, executable},
+    local::{ACTIVE_POLICY, Key, LocalCluster, anvil::require_anvil, executable},
 };
 
 const USER: &str = "carol";
@@ -43,7 +43,10 @@ pub(super) async fn run(args: &DemoArgs, output: Output, mut report: Report) -> 
         Some(anvil) => {
             Some(ChainServices::start(&executable()?, &anvil, &cluster, sample, ecdsa).await?)
         }
-        None => story::install(&cluster, &sample).await.map(|_| None)?,
+        None => {
+            cluster.install_text(&sample, &story::policy_text(&sample)).await?;
+            None
+        }
     };
 
     let waiting = payments::make(&cluster, &keys).await?;
@@ -122,8 +125,9 @@ async fn play(
             }
 
             let [alice, _] = &mut *colleagues;
-            let now = client.policy(0).await?.version;
-            if std::mem::replace(&mut version, now) != now {
+            let active_version = client.policy(ACTIVE_POLICY).await?.version;
+            if version != active_version {
+                version = active_version;
                 output.say(&format!(
                     "each link works only once; to add another passkey, open:\n  {}",
                     alice.invite(USER).await?
@@ -133,7 +137,7 @@ async fn play(
             // An approval is bound to one policy version, so alice approves again after every
             // change.
             for id in waiting {
-                if payments::lacks(&client, *id, alice.name).await? {
+                if payments::awaits_approval_by(&client, *id, alice.name).await? {
                     alice.sign("approve", &id.to_string()).await?;
                 }
             }

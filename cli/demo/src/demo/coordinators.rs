@@ -179,11 +179,9 @@ async fn pay_all(
 
     let mut paid = BTreeMap::new();
     for worker in workers {
-        let ended = worker.await;
-        paid.extend(
-            ended
-                .map_err(|error| DemoError::failed(format_args!("a worker stopped: {error}")))??,
-        );
+        let stopped = |error| DemoError::failed(format_args!("a worker stopped: {error}"));
+        let payments = worker.await.map_err(stopped)?;
+        paid.extend(payments?);
     }
     Ok(paid)
 }

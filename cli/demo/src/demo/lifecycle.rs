@@ -33,7 +33,7 @@ use self::shares::ShareCopy;
 use super::{
     report::Report,
     story::{
-        EXCHANGE, WALLET,
+        EXCHANGE, SOL, WALLET,
         chains::{self, BITCOIN, ETHEREUM},
     },
 };
@@ -44,15 +44,14 @@ use crate::{
 };
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-const SOL: u64 = 1_000_000_000;
 /// Window of all rolling limits. After a total loss, the amount spent in it is unknown.
 const WINDOW: Duration = Duration::from_secs(20);
 /// Key names, sorted as a key operation lists them.
 const KEYS: [&str; 3] = ["ecdsa", WALLET, "taproot"];
 /// Nodes that run from the start.
-const FIRST: [u16; 6] = [1, 2, 3, 4, 5, 6];
+const FIRST_NODES: [u16; 6] = [1, 2, 3, 4, 5, 6];
 /// Nodes that hold the keys at the end.
-const LAST: [u16; 5] = [2, 3, 5, 6, 7];
+const LAST_HOLDERS: [u16; 5] = [2, 3, 5, 6, 7];
 
 /// Describes a cluster of seven nodes; each key uses a subset.
 pub(super) fn cluster(dir: PathBuf) -> Result<TrialOptions> {
@@ -73,17 +72,18 @@ struct Lifecycle<'a> {
     client: Client,
     operator: Client,
     initiator: SigningKey,
-    keys: Vec<Key>,
+    /// In the order of [`KEYS`].
+    keys: [Key; 3],
     payments: u8,
 }
 
 /// Runs every step.
 pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<()> {
     cluster.start_coordinator()?;
-    for index in FIRST {
+    for index in FIRST_NODES {
         cluster.start_node(index)?;
     }
-    cluster.connected(FIRST.len()).await?;
+    cluster.connected(FIRST_NODES.len()).await?;
     report.check_and_show(
         "cluster-up",
         true,
@@ -91,10 +91,9 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     );
 
     report.heading("Generating three 2-of-3 keys on nodes 1, 2 and 3");
-    let mut keys = Vec::new();
-    for (name, scheme) in [("ecdsa", "ecdsa"), (WALLET, "ed25519"), ("taproot", "bip340")] {
-        keys.push(cluster.create_key_on(&[1, 2, 3], name, scheme, 2).await?);
-    }
+    let ecdsa = cluster.create_key_on(&[1, 2, 3], "ecdsa", "ecdsa", 2).await?;
+    let hot = cluster.create_key_on(&[1, 2, 3], WALLET, "ed25519", 2).await?;
+    let taproot = cluster.create_key_on(&[1, 2, 3], "taproot", "bip340", 2).await?;
     report.check_and_show("dkg", true, "ECDSA, Ed25519 and BIP 340");
 
     let mut sample = cluster.made().sample.clone();
@@ -102,23 +101,16 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     // A restored node asks all quota holders for earlier idempotency keys, and node 4 is
     // permanently lost by then.
     sample.quota_holders = vec![1, 2, 3, 5, 6];
-    if let [ecdsa, hot, taproot] = keys.as_slice() {
-        sample.wallets.push(SampleWallet::solana(
-            WALLET,
-            hot.id,
-            ("exchange", EXCHANGE),
-            (1000 * SOL, 100 * SOL),
-            "3s",
-        ));
-        sample.wallets.push(chains::ethereum_wallet(ecdsa));
-        sample.wallets.push(chains::bitcoin_wallet(taproot));
-    }
+    let limits = (1000 * SOL, 100 * SOL);
+    sample.wallets.push(SampleWallet::solana(WALLET, hot.id, ("exchange", EXCHANGE), limits, "3s"));
+    sample.wallets.push(chains::ethereum_wallet(&ecdsa));
+    sample.wallets.push(chains::bitcoin_wallet(&taproot));
     for wallet in &mut sample.wallets {
         wallet.window = format!("{}s", WINDOW.as_secs());
     }
     cluster.install(&sample).await?;
     #[cfg(debug_assertions)]
-    months::pass(cluster, &FIRST, report).await?;
+    months::pass(cluster, &FIRST_NODES, report).await?;
 
     let client = cluster.client("client").await?;
     for wallet in [WALLET, ETHEREUM, BITCOIN] {
@@ -126,6 +118,7 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     }
     let initiator = cluster.initiator()?;
     let operator = cluster.client("operator").await?;
+    let keys = [ecdsa, hot, taproot];
     let mut life = Lifecycle { cluster, report, client, operator, initiator, keys, payments: 0 };
     life.check_keys("begin", 0, 2, &[1, 2, 3]).await?;
     life.refresh().await?;
@@ -154,18 +147,18 @@ impl Lifecycle<'_> {
                 .iter()
                 .find(|info| info.key_id[..] == key.id[..])
                 .ok_or_else(|| DemoError::failed(format_args!("key {} is not listed", key.name)))?;
-            let now = PublicKey::decode(&info.public_package)?;
-            let committee = committee(&cluster, &now)?;
+            let current = PublicKey::decode(&info.public_package)?;
+            let committee = committee(&cluster, &current)?;
             same = same
-                && now.bytes() == key.public.bytes()
-                && now.chain_code() == key.public.chain_code()
-                && now.package().epoch().0 == epoch
-                && u32::from(now.package().params().threshold()) == threshold
+                && current.bytes() == key.public.bytes()
+                && current.chain_code() == key.public.chain_code()
+                && current.package().epoch().0 == epoch
+                && u32::from(current.package().params().threshold()) == threshold
                 && committee == nodes;
             rows.push(json!({
-                "name": key.name, "public_key": hex::encode(now.bytes()), "chain_code": hex::encode(now.chain_code()),
-                "epoch": now.package().epoch().0, "attempt": now.package().attempt().0,
-                "threshold": now.package().params().threshold(), "nodes": committee,
+                "name": key.name, "public_key": hex::encode(current.bytes()), "chain_code": hex::encode(current.chain_code()),
+                "epoch": current.package().epoch().0, "attempt": current.package().attempt().0,
+                "threshold": current.package().params().threshold(), "nodes": committee,
             }));
         }
 
@@ -191,9 +184,7 @@ impl Lifecycle<'_> {
     async fn sign(&mut self, step: &str) -> Result<()> {
         self.payments = self.payments.saturating_add(1);
         let number = self.payments;
-        let [_, hot, taproot] = self.keys.as_slice() else {
-            return Err(DemoError::failed("expected three keys"));
-        };
+        let [_, hot, taproot] = &self.keys;
 
         let payments = [
             ("solana", WALLET, transfer(hot.solana()?, EXCHANGE, SOL / 100, [number; 32])?),
@@ -201,60 +192,48 @@ impl Lifecycle<'_> {
             ("bitcoin", BITCOIN, chains::small_withdrawal(taproot, number, 2_000)?),
         ];
 
-        for (chain, wallet, raw) in payments {
+        for (family, wallet, raw) in payments {
             let started = Instant::now();
-            let name = format!("{step}-{chain}");
+            let name = format!("{step}-{family}");
             let order = Order::new(wallet, raw.clone(), &name, sample::INITIATOR);
             let prepared = self.client.prepare(&order, &self.initiator).await?;
             self.client.submit(&prepared).await?;
             let end = self.client.wait(prepared.id(), TIMEOUT).await?;
 
-            let on = self.client.wallet(wallet).await?.chain;
-            self.report.released(&name, &on, &raw, &end, started);
-            self.report.check(
-                name,
-                true,
-                format!(
-                    "signed by nodes {:?}, verified locally against the same key",
-                    end.status().signers
-                ),
-            );
+            let chain = self.client.wallet(wallet).await?.chain;
+            self.report.released(&name, &chain, &raw, &end, started);
+            let signers = &end.status().signers;
+            let detail =
+                format!("signed by nodes {signers:?}, verified locally against the same key");
+            self.report.check(name, true, detail);
         }
         Ok(())
     }
 
     /// Has `who` authorise a change to the shares of all three keys, and waits for it to finish.
-    async fn order(&mut self, step: &str, change: &Change, who: &[&str]) -> Result<()> {
+    async fn change_shares(&mut self, step: &str, change: &Change, who: &[&str]) -> Result<()> {
         let started = Instant::now();
         let ended = self.cluster.reshare(&KEYS, change, who).await?;
         for line in &ended.lines {
             self.report.say(&format!("| {line}"));
         }
 
-        self.report.check(
-            format!("{step}-ordered"),
-            ended.is_done(),
-            format!(
-                "{} of {} keys in {:.2} s, authorised by {}: {}",
-                ended.status.finished,
-                ended.status.total,
-                started.elapsed().as_secs_f64(),
-                who.join(" and "),
-                ended.why()
-            ),
-        );
         let governors = who.join(" and ");
+        let why = ended.why();
+        let detail = format!(
+            "{} of {} keys in {:.2} s, authorised by {governors}: {why}",
+            ended.status.finished,
+            ended.status.total,
+            started.elapsed().as_secs_f64(),
+        );
+        self.report.check(format!("{step}-ordered"), ended.is_done(), detail);
         self.report.summary(&format!("all three keys have new shares, authorised by {governors}"));
 
-        if ended.is_done() {
-            Ok(())
-        } else {
-            Err(Fail::new(
-                Exit::Ended,
-                format_args!("key operation {step} failed: {}", ended.why()),
-            )
-            .into())
+        if !ended.is_done() {
+            let message = format!("key operation {step} failed: {why}");
+            return Err(Fail::new(Exit::Ended, message).into());
         }
+        Ok(())
     }
 
     async fn refresh(&mut self) -> Result<()> {
@@ -267,7 +246,7 @@ impl Lifecycle<'_> {
             "an attacker who copies the stores of nodes 1 and 2 in one epoch can recover every key",
         );
         let change = Change { fresh_pairs: true, ..Change::default() };
-        self.order("refresh", &change, &["alice"]).await?;
+        self.change_shares("refresh", &change, &["alice"]).await?;
         self.check_keys("refresh", 1, 2, &[1, 2, 3]).await?;
         let other = ShareCopy::of(self.cluster, 2)?;
         self.report.check_and_show(
@@ -289,12 +268,12 @@ impl Lifecycle<'_> {
             dealers: BTreeSet::from([2, 3]),
             fresh_pairs: true,
         };
-        self.order("reshare", &change, &["alice", "bob"]).await?;
+        self.change_shares("reshare", &change, &["alice", "bob"]).await?;
         self.check_keys("reshare", 2, 3, &[2, 3, 4, 5, 6]).await?;
 
-        let others = [ShareCopy::of(self.cluster, 2)?, ShareCopy::of(self.cluster, 3)?];
+        let two = &ShareCopy::of(self.cluster, 2)?;
+        let three = &ShareCopy::of(self.cluster, 3)?;
         let control = ShareCopy::of(self.cluster, 4)?;
-        let [two, three] = &others;
         self.report.check_and_show(
             "removed-share-useless",
             removed.count_recoverable(&[two, three], &self.keys)? == 0
@@ -334,20 +313,20 @@ impl Lifecycle<'_> {
         self.sign("without-node-4").await?;
         self.report.summary("signing continues without node 4");
         let change = Change {
-            members: BTreeSet::from([2, 3, 5, 6, 7]),
-            threshold: 0,
+            members: BTreeSet::from(LAST_HOLDERS),
             dealers: BTreeSet::from([2, 3, 5, 6]),
             fresh_pairs: true,
+            ..Change::default()
         };
-        self.order("replace", &change, &["alice", "bob"]).await?;
-        self.check_keys("replace", 3, 3, &[2, 3, 5, 6, 7]).await
+        self.change_shares("replace", &change, &["alice", "bob"]).await?;
+        self.check_keys("replace", 3, 3, &LAST_HOLDERS).await
     }
 
     /// Checks that nothing is signed until every limit's window has passed since `restored`,
     /// because no node knows what was spent before the loss.
     async fn check_limit_window_after_restore(&mut self, restored: Instant) -> Result<()> {
         let started = Instant::now();
-        let hot = self.keys.get(1).ok_or_else(|| DemoError::failed("expected three keys"))?;
+        let [_, hot, _] = &self.keys;
 
         let mut refused = 0_u8;
         let mut signed = false;
@@ -357,11 +336,9 @@ impl Lifecycle<'_> {
             let name = format!("blind-{refused}");
             let order = Order::new(WALLET, raw, &name, sample::INITIATOR);
             let prepared = self.client.prepare(&order, &self.initiator).await?;
-            let end = match self.client.submit(&prepared).await {
-                Ok(_) => self.client.wait(prepared.id(), TIMEOUT).await.map(|_| ()),
-                Err(error) => Err(error),
-            };
-            if end.is_ok() {
+            if self.client.submit(&prepared).await.is_ok()
+                && self.client.wait(prepared.id(), TIMEOUT).await.is_ok()
+            {
                 signed = true;
                 break;
             }
@@ -395,7 +372,7 @@ impl Lifecycle<'_> {
         drop(recovery);
         let governance = self.cluster.copy_governance().await?;
 
-        for node in LAST {
+        for node in LAST_HOLDERS {
             self.cluster.crash_node(node)?;
             self.cluster.lose_store(node)?;
         }
@@ -411,7 +388,7 @@ impl Lifecycle<'_> {
             self.cluster.start_node(*node)?;
         }
         self.cluster.connected(6).await?;
-        self.cluster.recover(&LAST, &governance, 4).await?;
+        self.cluster.recover(&LAST_HOLDERS, &governance, 4).await?;
         self.cluster.caught_up().await?;
         self.report.check_and_show(
             "restored",
@@ -426,15 +403,12 @@ impl Lifecycle<'_> {
             "Refresh after the restore: pair setups and nonces are lost, and copies of the shares exist",
         );
         let change = Change { fresh_pairs: true, ..Change::default() };
-        self.order("restore", &change, &["alice"]).await?;
+        self.change_shares("restore", &change, &["alice"]).await?;
         self.check_limit_window_after_restore(started).await?;
-        self.check_keys("restore", 4, 3, &LAST).await?;
+        self.check_keys("restore", 4, 3, &LAST_HOLDERS).await?;
 
-        let old = backups
-            .values()
-            .flatten()
-            .next()
-            .ok_or_else(|| DemoError::failed("no backup was made"))?;
+        let old = backups.values().flatten().next();
+        let old = old.ok_or_else(|| DemoError::failed("no backup was made"))?;
         let comparisons = self.compare_with_keys(old).await?;
         self.report.check_and_show(
             "old-backup-refused",
@@ -447,12 +421,12 @@ impl Lifecycle<'_> {
     /// Backs up and verifies every share, and returns each node's files.
     async fn back_up(&mut self, recovery_key: [u8; 32]) -> Result<BTreeMap<u16, Vec<String>>> {
         let mut backups = BTreeMap::new();
-        for node in LAST {
+        for node in LAST_HOLDERS {
             backups.insert(node, self.cluster.back_up(node, recovery_key)?);
         }
 
         let files: Vec<&String> = backups.values().flatten().collect();
-        let mut is_verified = files.len() == const { LAST.len() * KEYS.len() };
+        let mut is_verified = files.len() == const { LAST_HOLDERS.len() * KEYS.len() };
         for file in &files {
             is_verified &= self.compare_with_keys(file).await?.iter().any(Result::is_ok);
         }

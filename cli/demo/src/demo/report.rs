@@ -33,11 +33,11 @@ pub(crate) struct Report {
     /// Replaces the default advice at the end.
     next_steps: Option<String>,
     started: Instant,
-    step: Instant,
+    last_check: Instant,
     wallets: Vec<Value>,
     requests: Vec<Request>,
     checks: Vec<Check>,
-    steps: Vec<Value>,
+    lifecycle_steps: Vec<Value>,
 }
 
 #[derive(Debug, Serialize)]
@@ -65,7 +65,6 @@ struct Check {
 
 impl Report {
     /// Creates an empty report and starts its timer.
-    #[must_use]
     pub(crate) fn new(output: Output, is_verbose: bool) -> Self {
         let now = Instant::now();
         Self {
@@ -74,11 +73,11 @@ impl Report {
             scenario_failed: false,
             next_steps: None,
             started: now,
-            step: now,
+            last_check: now,
             wallets: Vec::new(),
             requests: Vec::new(),
             checks: Vec::new(),
-            steps: Vec::new(),
+            lifecycle_steps: Vec::new(),
         }
     }
 
@@ -115,13 +114,13 @@ impl Report {
 
         if self.is_verbose {
             let word = if ok { "ok    " } else { "FAILED" };
-            let took = self.step.elapsed().as_secs_f64();
+            let took = self.last_check.elapsed().as_secs_f64();
             self.output.say(&format!("{took:>7.2} s  {word}  {detail}"));
         } else if !ok {
             self.print_wrapped("  FAILED  ", &format!("check `{name}`: {detail}"));
         }
 
-        self.step = Instant::now();
+        self.last_check = Instant::now();
         self.scenario_failed |= !ok;
         self.checks.push(Check { name, ok, detail });
     }
@@ -170,7 +169,7 @@ impl Report {
 
     /// Records the state of the keys after a lifecycle step.
     pub(crate) fn step(&mut self, name: &str, keys: &[Value]) {
-        self.steps.push(json!({"step": name, "keys": keys}));
+        self.lifecycle_steps.push(json!({"step": name, "keys": keys}));
     }
 
     /// Records a signed request.
@@ -182,12 +181,9 @@ impl Report {
         end: &Released,
         started: Instant,
     ) {
-        let mut timings_ms: BTreeMap<String, f64> = end
-            .status()
-            .timings_us
-            .iter()
-            .map(|(part, us)| (part.clone(), milliseconds(*us)))
-            .collect();
+        let phases = end.status().timings_us.iter();
+        let mut timings_ms =
+            BTreeMap::from_iter(phases.map(|(phase, us)| (phase.clone(), milliseconds(*us))));
         timings_ms.insert("client".to_owned(), started.elapsed().as_secs_f64() * 1000.0);
 
         self.requests.push(Request {
@@ -240,7 +236,6 @@ impl Report {
     }
 
     /// Returns the result and exit code. A demo that stopped early counts as one more failed check.
-    #[must_use]
     pub(crate) fn finish(mut self, cluster: &ClusterFile, end: &Result<()>) -> Reply {
         let detail = match end {
             Ok(()) => "all steps completed".to_owned(),
@@ -251,7 +246,7 @@ impl Report {
         let failed = self.checks.iter().filter(|check| !check.ok).count();
         let json = json!({
             "cluster": {"nodes": cluster.nodes.len(), "threshold": cluster.threshold},
-            "lifecycle": self.steps,
+            "lifecycle": self.lifecycle_steps,
             "wallets": self.wallets, "requests": self.requests, "checks": self.checks,
         });
 
@@ -300,7 +295,6 @@ fn milliseconds(us: u64) -> f64 {
 }
 
 /// Returns the reasons if the error is a denial.
-#[must_use]
 pub(crate) fn denial(error: &Error) -> Option<String> {
     match error {
         Error::Fix(Fix::Denied { .. }) | Error::Ask(_) => Some(error.to_string()),

@@ -53,7 +53,7 @@ const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct Rogue {
     links: Links,
-    call: AtomicU64,
+    next_call_id: AtomicU64,
     stop: Option<oneshot::Sender<()>>,
     server: tokio::task::JoinHandle<()>,
 }
@@ -64,6 +64,7 @@ type Links = Arc<Mutex<BTreeMap<u32, Link>>>;
 struct Link {
     node_id: Vec<u8>,
     frames: mpsc::Sender<Result<CoordinatorFrame, Status>>,
+    /// The calls that the node has not answered, by call ID.
     waiting: Arc<Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>>,
 }
 
@@ -138,7 +139,7 @@ impl Rogue {
             let _ended = served.await;
         });
 
-        Ok(Self { links, call: AtomicU64::new(1), stop: Some(stop), server })
+        Ok(Self { links, next_call_id: AtomicU64::new(1), stop: Some(stop), server })
     }
 
     /// Waits until these nodes have connected.
@@ -159,7 +160,7 @@ impl Rogue {
     pub async fn ask(&self, node: u32, body: Ask) -> Result<Answer> {
         let gone = |why: &str| DemoError::failed(format_args!("node {node}: {why}"));
         let link = self.links.lock().get(&node).cloned().ok_or_else(|| gone("not connected"))?;
-        let call_id = self.call.fetch_add(1, Ordering::Relaxed);
+        let call_id = self.next_call_id.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         link.waiting.lock().insert(call_id, answer);
         let frame = CoordinatorFrame {
@@ -223,12 +224,11 @@ impl Rogue {
     pub async fn sign(
         &self,
         nodes: &[u32],
-        key: (&[u8; 32], u32),
+        (key_id, epoch): (&[u8; 32], u32),
         intent: &[u8],
         approvals: &[SignedStatement],
         receipts: &[Vec<u8>],
     ) -> Result<BTreeMap<u32, Reaction>> {
-        let (key_id, epoch) = key;
         let mut commitments = Vec::new();
         for node in nodes {
             let prepare =

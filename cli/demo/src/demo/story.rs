@@ -11,7 +11,7 @@ mod tron;
 use std::time::{Duration, Instant};
 
 use ed25519_dalek::SigningKey;
-use quorate_client::{Ask, Client, Error, Order, Prepared, Released, Retry, State};
+use quorate_client::{Ask, Client, Error, Order, Prepared, Released, Retry, Review, State};
 use quorate_founding::{
     people,
     sample::{self, SampleWallet},
@@ -19,7 +19,6 @@ use quorate_founding::{
 use quorate_policy::{
     approval::Decision,
     chain::Asset,
-    document::PolicyHash,
     statement::{Freeze, SignedStatement, Statement, Unfreeze},
 };
 
@@ -35,7 +34,8 @@ use crate::{
 
 pub(super) const SOL: u64 = 1_000_000_000;
 pub(in crate::demo) const WALLET: &str = "hot";
-const DAILY: u64 = 12 * SOL;
+const DAILY_LIMIT: u64 = 12 * SOL;
+/// Larger payments need approvals.
 const LARGE: u64 = SOL;
 const APPROVAL_DELAY: Duration = Duration::from_secs(3);
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,16 +44,25 @@ pub(in crate::demo) const EXCHANGE: [u8; 32] = [0xee; 32];
 /// Not on the allow-list.
 pub(super) const UNLISTED: [u8; 32] = [0x66; 32];
 
+/// A transaction with its signed request.
+struct Payment {
+    /// Its idempotency key, and its name in the report.
+    name: &'static str,
+    raw: Vec<u8>,
+    prepared: Prepared,
+    started: Instant,
+}
+
 /// State shared by the steps.
 struct Story<'a> {
     cluster: &'a mut LocalCluster,
     report: &'a mut Report,
     client: Client,
     initiator: SigningKey,
-    key: Key,
+    hot_key: Key,
     taproot: Key,
     ssh: Option<SshKey>,
-    payments: u8,
+    blockhashes_used: u8,
 }
 
 /// Runs every step; that of the trader's budget only if `has_budget`.
@@ -70,12 +79,10 @@ pub(super) async fn run(
     );
 
     report.title("Generating keys; no node ever holds a whole private key");
-    let key = cluster.create_key(WALLET).await?;
-    report.check(
-        "dkg",
-        true,
-        format!("2-of-3 key for Solana, by distributed key generation: {:?}", key.public),
-    );
+    let hot_key = cluster.create_key(WALLET).await?;
+    let detail =
+        format!("2-of-3 key for Solana, by distributed key generation: {:?}", hot_key.public);
+    report.check("dkg", true, detail);
     let ecdsa = cluster.create_key_of("ecdsa", "ecdsa").await?;
     report.check(
         "dkg-ecdsa",
@@ -90,13 +97,13 @@ pub(super) async fn run(
 
     report.title("Installing a policy signed by two governors");
     let ssh = SshKey::generate(&cluster.layout().people().join("carol-ssh"))?;
-    let mut sample = policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref());
+    let mut sample = policy(cluster, [&hot_key, &ecdsa, &taproot], ssh.as_ref());
     if tron::is_supported() {
         sample.wallets.push(tron::wallet(&ecdsa));
     }
     let mut text = policy_text(&sample);
     if has_budget {
-        text.push_str(&budget::tables(cluster, &key)?);
+        text.push_str(&budget::tables(cluster, &hot_key)?);
     }
     let hash = cluster.install_text(&sample, &text).await?;
     report.check(
@@ -116,16 +123,15 @@ pub(super) async fn run(
         report.wallet(&wallet);
     }
     let initiator = cluster.initiator()?;
-    let mut story = Story { cluster, report, client, initiator, key, taproot, ssh, payments: 0 };
 
-    story
-        .report
-        .section("Solana: the hot wallet may pay 12 SOL in 24 hours, to listed addresses only");
+    report.section("Solana: the hot wallet may pay 12 SOL in 24 hours, to listed addresses only");
+    let mut story =
+        Story { cluster, report, client, initiator, hot_key, taproot, ssh, blockhashes_used: 0 };
     story.small("small", "0.4 SOL to the exchange needs no approval", SOL * 4 / 10).await?;
     story.report.summary("0.4 SOL to the exchange needs no approval: signed");
     story.large().await?;
     story.over_limit().await?;
-    story.nearly_all().await?;
+    story.most_of_limit().await?;
     story.not_listed().await?;
     story.late_approval().await?;
     story.new_recipient().await?;
@@ -141,13 +147,14 @@ pub(super) async fn run(
     }
     story.freeze().await?;
     story.node_killed().await?;
-    story.rest_without_a_node().await?;
+    story.rest_of_limit_without_node().await?;
     story.takeover().await
 }
 
+/// Returns the policy with the wallets that every demo on these keys has.
 pub(super) fn policy(
     cluster: &LocalCluster,
-    [key, ecdsa, taproot]: [&Key; 3],
+    [hot_key, ecdsa, taproot]: [&Key; 3],
     ssh: Option<&SshKey>,
 ) -> sample::Sample {
     let mut sample = cluster.made().sample.clone();
@@ -160,15 +167,15 @@ pub(super) fn policy(
     }
     sample.wallets.push(SampleWallet::solana(
         WALLET,
-        key.id,
+        hot_key.id,
         ("exchange", EXCHANGE),
-        (DAILY, LARGE),
+        (DAILY_LIMIT, LARGE),
         &format!("{}s", APPROVAL_DELAY.as_secs()),
     ));
     sample.wallets.push(chains::ethereum_wallet(ecdsa));
     sample.wallets.push(chains::bitcoin_wallet(taproot));
-    sample.wallets.push(limits::vault(key));
-    sample.wallets.push(settlement::wallet(key));
+    sample.wallets.push(limits::vault(hot_key));
+    sample.wallets.push(settlement::wallet(hot_key));
     sample
 }
 
@@ -179,10 +186,6 @@ pub(super) async fn create_keys(cluster: &LocalCluster) -> Result<[Key; 3]> {
         cluster.create_key_of("ecdsa", "ecdsa").await?,
         cluster.create_key_of("taproot", "bip340").await?,
     ])
-}
-
-pub(super) async fn install(cluster: &LocalCluster, sample: &sample::Sample) -> Result<PolicyHash> {
-    cluster.install_text(sample, &policy_text(sample)).await
 }
 
 /// Renders a demo policy, adding display names for its assets.
@@ -206,7 +209,7 @@ pub(super) fn policy_text(sample: &sample::Sample) -> String {
 
 impl Story<'_> {
     /// Prints the transaction summary that approvers see.
-    async fn review(&self, prepared: &Prepared) -> Result<quorate_client::Review> {
+    async fn review(&self, prepared: &Prepared) -> Result<Review> {
         let review = self.client.review_with_readings(prepared.id()).await?;
         if let Some(readings) = review.readings() {
             self.report.say(&readings.summary());
@@ -217,70 +220,75 @@ impl Story<'_> {
         Ok(review)
     }
 
-    /// Builds the raw transaction and signed intent of the next payment.
-    async fn order(
-        &mut self,
-        name: &str,
-        to: [u8; 32],
-        lamports: u64,
-    ) -> Result<(Vec<u8>, Prepared)> {
-        self.payments = self.payments.saturating_add(1);
-        let raw = transfer(self.key.solana()?, to, lamports, [self.payments; 32])?;
-        let order = Order::new(WALLET, raw.clone(), name, sample::INITIATOR);
-        let prepared = self.client.prepare(&order, &self.initiator).await?;
-        Ok((raw, prepared))
+    /// Returns a new blockhash, which makes a Solana transaction unique.
+    const fn next_blockhash(&mut self) -> [u8; 32] {
+        self.blockhashes_used = self.blockhashes_used.saturating_add(1);
+        [self.blockhashes_used; 32]
     }
 
-    /// Makes a payment that needs no approval.
-    async fn small(&mut self, name: &'static str, what: &str, lamports: u64) -> Result<Released> {
-        self.report.title(what);
+    /// Signs the backend's request for a transaction.
+    async fn prepare(&self, name: &'static str, wallet: &str, raw: Vec<u8>) -> Result<Payment> {
         let started = Instant::now();
-        let (raw, prepared) = self.order(name, EXCHANGE, lamports).await?;
-        self.client.submit(&prepared).await?;
-        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
-        self.report.released(name, CHAIN, &raw, &end, started);
-        self.report.check(
-            name,
-            true,
-            format!("signed by nodes {:?}, signature verified locally", end.status().signers),
-        );
+        let order = Order::new(wallet, raw.clone(), name, sample::INITIATOR);
+        let prepared = self.client.prepare(&order, &self.initiator).await?;
+        Ok(Payment { name, raw, prepared, started })
+    }
+
+    /// Prepares a payment of SOL from the hot wallet.
+    async fn prepare_sol(
+        &mut self,
+        name: &'static str,
+        to: [u8; 32],
+        lamports: u64,
+    ) -> Result<Payment> {
+        let raw = transfer(self.hot_key.solana()?, to, lamports, self.next_blockhash())?;
+        self.prepare(name, WALLET, raw).await
+    }
+
+    fn record_released(&mut self, payment: &Payment, chain: &str, end: &Released) {
+        self.report.released(payment.name, chain, &payment.raw, end, payment.started);
+    }
+
+    fn record_refused(&mut self, payment: &Payment, chain: &str, why: &str) {
+        let Payment { name, raw, prepared, started } = payment;
+        self.report.refused(name, chain, raw, prepared, why, *started);
+    }
+
+    /// Makes a payment of SOL that needs no approval.
+    async fn small(&mut self, name: &'static str, title: &str, lamports: u64) -> Result<Released> {
+        self.report.title(title);
+        let payment = self.prepare_sol(name, EXCHANGE, lamports).await?;
+        self.client.submit(&payment.prepared).await?;
+        let end = self.client.wait(payment.prepared.id(), TIMEOUT).await?;
+        self.record_released(&payment, CHAIN, &end);
+        self.report.check(name, true, describe_signing(&end));
         Ok(end)
     }
 
     async fn large(&mut self) -> Result<()> {
-        self.report.title(
-            "5 SOL needs 2 of 3 approvals and a 3-second delay, in which any approver can object",
-        );
+        let rule =
+            "5 SOL needs 2 of 3 approvals and a 3-second delay, in which any approver can object";
+        self.report.title(rule);
 
-        let started = Instant::now();
-        let (raw, prepared) = self.order("large", EXCHANGE, 5 * SOL).await?;
-        let status = self.client.submit(&prepared).await?;
-        self.report.check(
-            "large-waits",
-            status.state == State::Announced,
-            format!("{}: {}", status.state, status.why()),
-        );
-        self.report.summary(
-            "5 SOL needs 2 of 3 approvals and a 3-second delay, in which any approver can object",
-        );
+        let payment = self.prepare_sol("large", EXCHANGE, 5 * SOL).await?;
+        let id = payment.prepared.id();
+        let status = self.client.submit(&payment.prepared).await?;
+        let detail = format!("{}: {}", status.state, status.why());
+        self.report.check("large-waits", status.state == State::Announced, detail);
+        self.report.summary(rule);
 
-        let review = self.review(&prepared).await?;
-        let alice = self.approval("alice", sample::CREDENTIAL, &review)?;
-        let status =
-            self.client.decide(prepared.id(), &self.cluster.sign("alice", &alice)?).await?;
-        self.report.check(
-            "large-one-approval",
-            status.state == State::Announced,
-            format!("alice approved: {}", status.why()),
-        );
+        let review = self.review(&payment.prepared).await?;
+        let status = self.client.decide(id, &self.approval("alice", &review)?).await?;
+        let detail = format!("alice approved: {}", status.why());
+        self.report.check("large-one-approval", status.state == State::Announced, detail);
         self.report.summary("  alice approved: still waiting");
 
         let (second, how) = self.second_approval(&review)?;
         let approved = Instant::now();
-        self.client.decide(prepared.id(), &second).await?;
+        self.client.decide(id, &second).await?;
         // Long enough for signing to finish if the delay were not enforced.
         tokio::time::sleep(Duration::from_millis(500)).await;
-        let (is_delayed, detail) = match self.client.fetch(prepared.id()).await {
+        let (is_delayed, detail) = match self.client.fetch(id).await {
             Err(error @ Error::Ask(Ask::Approvals { .. })) => (true, format!("{how}; {error}")),
             // On a busy machine this check can come after the delay.
             Ok(_) | Err(Error::Retry(Retry::Deadline { .. }))
@@ -293,9 +301,9 @@ impl Story<'_> {
         };
         self.report.check("large-locked", is_delayed, detail);
 
-        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
+        let end = self.client.wait(id, TIMEOUT).await?;
         let waited = approved.elapsed();
-        self.report.released("large", CHAIN, &raw, &end, started);
+        self.record_released(&payment, CHAIN, &end);
         self.report.check(
             "large-released",
             waited >= APPROVAL_DELAY,
@@ -305,67 +313,57 @@ impl Story<'_> {
         Ok(())
     }
 
-    fn approval(
-        &self,
-        person: &str,
-        credential: &str,
-        review: &quorate_client::Review,
-    ) -> Result<Statement> {
-        let common = people::statement_header(self.cluster.id(), person, credential)?;
-        Ok(review.statement(common, Decision::Approve))
+    /// Returns an approval that is signed with the person's key file.
+    fn approval(&self, person: &str, review: &Review) -> Result<SignedStatement> {
+        let statement = review.statement(self.cluster.header(person)?, Decision::Approve);
+        self.cluster.sign(person, &statement)
     }
 
-    /// Returns carol's approval, signed with `ssh-keygen` if available.
-    fn second_approval(
-        &self,
-        review: &quorate_client::Review,
-    ) -> Result<(SignedStatement, &'static str)> {
-        match &self.ssh {
-            Some(ssh) => {
-                let statement = self.approval("carol", "ssh", review)?;
-                let body = self.cluster.layout().people().join("carol-approval.txt");
-                Ok((ssh.sign(&statement, &body)?, "carol approved with ssh-keygen"))
-            }
-            None => {
-                let statement = self.approval("carol", sample::CREDENTIAL, review)?;
-                Ok((
-                    self.cluster.sign("carol", &statement)?,
-                    "carol approved (ssh-keygen is unavailable)",
-                ))
-            }
-        }
+    fn two_approvals(&self, review: &Review) -> Result<[SignedStatement; 2]> {
+        Ok([self.approval("alice", review)?, self.approval("bob", review)?])
     }
 
-    /// Submits a payment that must be denied.
-    async fn denied(&mut self, name: &'static str, to: [u8; 32], lamports: u64) -> Result<()> {
-        let started = Instant::now();
-        let (raw, prepared) = self.order(name, to, lamports).await?;
-        self.refusal(name, CHAIN, raw, &prepared, started).await
+    /// Returns carol's approval, signed with `ssh-keygen` if available, and how she signed it.
+    fn second_approval(&self, review: &Review) -> Result<(SignedStatement, &'static str)> {
+        let Some(ssh) = &self.ssh else {
+            return Ok((
+                self.approval("carol", review)?,
+                "carol approved (ssh-keygen is unavailable)",
+            ));
+        };
+        let common = people::statement_header(self.cluster.id(), "carol", "ssh")?;
+        let statement = review.statement(common, Decision::Approve);
+        let body = self.cluster.layout().people().join("carol-approval.txt");
+        Ok((ssh.sign(&statement, &body)?, "carol approved with ssh-keygen"))
     }
 
-    /// Submits a request that must be denied and reports the reason.
-    async fn refusal(
+    async fn expect_sol_denied(
         &mut self,
         name: &'static str,
-        chain: &str,
-        raw: Vec<u8>,
-        prepared: &Prepared,
-        started: Instant,
+        to: [u8; 32],
+        lamports: u64,
     ) -> Result<()> {
-        let end = match self.client.submit(prepared).await {
+        let payment = self.prepare_sol(name, to, lamports).await?;
+        self.submit_expecting_denial(&payment, CHAIN).await
+    }
+
+    /// Submits a payment and reports why it is denied. The check fails if it is signed, or only
+    /// waits for approvals.
+    async fn submit_expecting_denial(&mut self, payment: &Payment, chain: &str) -> Result<()> {
+        let end = match self.client.submit(&payment.prepared).await {
             Ok(status) if status.state == State::Announced => {
                 Err(Ask::Approvals { needs: status.needs.unwrap_or_default() }.into())
             }
-            Ok(_) => self.client.fetch(prepared.id()).await,
+            Ok(_) => self.client.fetch(payment.prepared.id()).await,
             Err(error) => Err(error),
         };
         match end {
-            Ok(_) => self.report.check(name, false, "signed, but should have been denied"),
+            Ok(_) => self.report.check(payment.name, false, "signed, but should have been denied"),
             Err(error) => {
                 let is_pending = matches!(error, Error::Ask(Ask::Approvals { .. }));
                 let why = denial(&error).ok_or_else(|| DemoError::from(error))?;
-                self.report.refused(name, chain, &raw, prepared, &why, started);
-                self.report.check(name, !is_pending, why);
+                self.record_refused(payment, chain, &why);
+                self.report.check(payment.name, !is_pending, why);
             }
         }
         Ok(())
@@ -373,14 +371,14 @@ impl Story<'_> {
 
     async fn over_limit(&mut self) -> Result<()> {
         self.report.title("Another 7 SOL would exceed the limit of 12 SOL in 24 hours");
-        self.denied("over-limit", EXCHANGE, 7 * SOL).await?;
+        self.expect_sol_denied("over-limit", EXCHANGE, 7 * SOL).await?;
         self.report.summary("another 7 SOL would exceed the limit of 12 SOL: denied");
         Ok(())
     }
 
     async fn not_listed(&mut self) -> Result<()> {
         self.report.title("0.1 SOL to an address that is not on the allow-list");
-        self.denied("not-on-allow-list", UNLISTED, SOL / 10).await?;
+        self.expect_sol_denied("not-on-allow-list", UNLISTED, SOL / 10).await?;
         self.report.summary("0.1 SOL to an unlisted address: denied");
         Ok(())
     }
@@ -391,7 +389,7 @@ impl Story<'_> {
         let freeze = self.cluster.sign("bob", &Statement::Freeze(Freeze { common }))?;
         let state = self.client.freeze(&freeze).await?;
         self.report.check("freeze", state.frozen, "bob alone froze the cluster");
-        self.denied("frozen", EXCHANGE, SOL / 10).await?;
+        self.expect_sol_denied("frozen", EXCHANGE, SOL / 10).await?;
         self.report.summary("bob froze the cluster; a payment of 0.1 SOL: denied");
 
         let mut statements = Vec::new();
@@ -427,14 +425,15 @@ impl Story<'_> {
         self.report.summary("0.1 SOL: signed by nodes 1 and 2");
         Ok(())
     }
+}
 
-    fn approvals(&self, review: &quorate_client::Review) -> Result<Vec<SignedStatement>> {
-        ["alice", "bob"]
-            .into_iter()
-            .map(|person| {
-                let statement = self.approval(person, sample::CREDENTIAL, review)?;
-                self.cluster.sign(person, &statement)
-            })
-            .collect()
+fn describe_signing(end: &Released) -> String {
+    format!("signed by nodes {:?}, {} verified locally", end.status().signers, signatures(end))
+}
+
+fn signatures(end: &Released) -> String {
+    match end.signatures().len() {
+        1 => "signature".to_owned(),
+        count => format!("{count} signatures"),
     }
 }

@@ -23,12 +23,15 @@ pub fn transfer(
 
 /// Builds a transfer that stays valid until the nonce account advances.
 pub(crate) fn durable_transfer(
-    (from, to): (Address, Address),
+    from: Address,
+    to: Address,
     lamports: u64,
-    account: Address,
-    value: [u8; 32],
+    nonce_account: Address,
+    nonce: [u8; 32],
 ) -> Result<Vec<u8>> {
-    let instructions =
-        [Instruction::advance_nonce(account, from), Instruction::transfer(from, to, lamports)];
-    build::message(from, &instructions, value, Version::Legacy).map_err(DemoError::invalid)
+    let instructions = [
+        Instruction::advance_nonce(nonce_account, from),
+        Instruction::transfer(from, to, lamports),
+    ];
+    build::message(from, &instructions, nonce, Version::Legacy).map_err(DemoError::invalid)
 }

@@ -17,7 +17,7 @@ use quorate_proto::{
     v1,
 };
 
-use crate::{Error, configuration::Configuration, open_log};
+use crate::{ACTIVE_POLICY, Error, configuration::Configuration, open_log};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -31,6 +31,7 @@ pub struct Facts {
     /// Keys in use.
     keys: Vec<v1::KeyInfo>,
     policy: Option<Document>,
+    /// The logs that the coordinator lists, as opposed to the local copies in `logs`.
     listed_logs: Vec<v1::LogInfo>,
     configurations: Vec<Configuration>,
     logs: Vec<Reader>,
@@ -38,6 +39,7 @@ pub struct Facts {
     pub unseen: Vec<String>,
 }
 
+/// What supports one requirement, and what an auditor will question.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) seen: Vec<String>,
@@ -151,7 +153,7 @@ impl Facts {
         self.cluster = client.cluster_info().await?;
         self.keys = client.keys().await?;
         self.keys.retain(|key| key.is(KeyStatus::Active));
-        let policy = client.policy(0).await.map_err(|e| e.to_string());
+        let policy = client.policy(ACTIVE_POLICY).await.map_err(|e| e.to_string());
         match policy.and_then(|info| Document::parse(&info.document).map_err(|e| e.to_string())) {
             Ok(document) => self.policy = Some(document),
             Err(why) => self.unseen.push(format!("the policy: {why}")),
@@ -175,33 +177,29 @@ impl Facts {
 
     /// Returns the evidence for the requirement with this number.
     pub(super) fn findings(&self, id: &str) -> Findings {
-        let mut result = Findings::default();
-        let findings = &mut result;
+        let mut findings = Findings::default();
         match id {
-            "1.01.1.1" => key_origins(self.keys.iter(), findings),
-            "1.01.1.2" => key_origins(self.keys.iter().filter(|key| key.imported), findings),
-            "1.01.1.3" => self.software(findings),
-            "1.02.2.1" => self.spares(findings),
+            "1.01.1.1" => key_origins(self.keys.iter(), &mut findings),
+            "1.01.1.2" => key_origins(self.keys.iter().filter(|key| key.imported), &mut findings),
+            "1.01.1.3" => self.software(&mut findings),
+            "1.02.2.1" => self.spare_shares(&mut findings),
             "1.02.3.1" | "1.02.4.1" | "1.05.9.1" => {
                 findings.seen.extend(self.keys.iter().map(share_holders));
             }
-            "1.03.1.1" => self.seals(findings),
-            "1.03.2.1" | "1.03.2.2" => self.backups(findings),
-            "2.02.1.1" => self.cosigned(findings),
-            "2.02.1.2" => self.ages(findings),
-            "2.02.2.1" | "2.02.2.2" => self.sinks(findings),
-            "2.02.3.1" | "2.02.3.2" => self.metrics(findings),
-            "2.04.1.1" => self.inventory(findings),
-            _ => {
-                if let Some(policy) = &self.policy {
-                    self.of_policy(policy, id, findings);
-                }
-            }
+            "1.03.1.1" => self.seals(&mut findings),
+            "1.03.2.1" | "1.03.2.2" => self.backups(&mut findings),
+            "2.02.1.1" => self.cosignatures(&mut findings),
+            "2.02.1.2" => self.log_ages(&mut findings),
+            "2.02.2.1" | "2.02.2.2" => self.sinks(&mut findings),
+            "2.02.3.1" | "2.02.3.2" => self.metrics(&mut findings),
+            "2.04.1.1" => self.inventory(&mut findings),
+            _ => self.of_policy(id, &mut findings),
         }
-        result
+        findings
     }
 
-    fn of_policy(&self, policy: &Document, id: &str, findings: &mut Findings) {
+    fn of_policy(&self, id: &str, findings: &mut Findings) {
+        let Some(policy) = &self.policy else { return };
         match id {
             "1.02.1.1" | "1.02.5.1" => self.wallets(policy, findings),
             "1.04.1.1" | "1.04.3.1" => self.role_grants(policy, findings),
@@ -273,18 +271,15 @@ impl Facts {
         }
     }
 
-    fn spares(&self, findings: &mut Findings) {
+    fn spare_shares(&self, findings: &mut Findings) {
         for key in &self.keys {
             let name = printable(&key.name);
             let held = members(key).len();
             let spare = held.saturating_sub(usize::try_from(key.threshold).unwrap_or(usize::MAX));
-            findings.note(
-                spare > 0,
-                format!(
-                    "key {name} takes {} of {held} shares, so it can spare {spare}",
-                    key.threshold
-                ),
-            );
+            let threshold = key.threshold;
+            let text =
+                format!("key {name} takes {threshold} of {held} shares, so it can spare {spare}");
+            findings.note(spare > 0, text);
             if key.nodes.len() < held {
                 findings.concerns.push(format!(
                     "key {name}: only nodes {:?} are connected with an active share",
@@ -322,24 +317,17 @@ impl Facts {
     fn seals(&self, findings: &mut Findings) {
         for config in &self.configurations {
             let unlock = config.get(&["unlock", "kind"]).and_then(toml::Value::as_str);
-            for (name, kind) in
-                unlock.map(|kind| ("unlock", kind)).into_iter().chain(config.kinds("seal"))
-            {
-                let is_file = matches!(kind, "key-file" | "passphrase");
-                let risk = if is_file {
-                    ": a copy of that file and the store is enough to decrypt the shares"
+            let unlock = unlock.map(|kind| ("unlock", kind));
+            for (name, kind) in unlock.into_iter().chain(config.kinds("seal")) {
+                let party = &config.party;
+                let text =
+                    format!("{party} has the seal {} of kind {}", printable(name), printable(kind));
+                if matches!(kind, "key-file" | "passphrase") {
+                    let risk = "a copy of that file and the store is enough to decrypt the shares";
+                    findings.concerns.push(format!("{text}: {risk}"));
                 } else {
-                    ""
-                };
-                findings.note(
-                    !is_file,
-                    format!(
-                        "{} has the seal {} of kind {}{risk}",
-                        config.party,
-                        printable(name),
-                        printable(kind)
-                    ),
-                );
+                    findings.seen.push(text);
+                }
             }
         }
     }
@@ -367,55 +355,47 @@ impl Facts {
                 format_utc(last_ms)
             ));
 
-            let newer = self
-                .keys
-                .iter()
-                .filter(|key| key.since_ms > last_ms && members(key).contains(&node.into()));
-            findings.concerns.extend(newer.map(|key| {
-                format!(
-                    "the share of key {} at node {node} is newer than that backup",
-                    printable(&key.name)
-                )
-            }));
-        }
-    }
-
-    fn cosigned(&self, findings: &mut Findings) {
-        for log in &self.listed_logs {
-            let witnesses =
-                log.witnesses.iter().filter(|witness| !witness.cosignature.is_empty()).count();
-            let origin = printable(&log.origin);
-            findings.note(
-                witnesses > 0,
-                format!(
-                    "log {origin} has {} entries, and cosignatures of {witnesses} nodes",
-                    log.size
-                ),
-            );
-            for witness in &log.witnesses {
-                if matches!(
-                    witness.refusal(),
-                    v1::WitnessRefusal::Fork | v1::WitnessRefusal::Shrunk
-                ) {
+            for key in &self.keys {
+                if key.since_ms > last_ms && members(key).contains(&node.into()) {
+                    let name = printable(&key.name);
                     findings.concerns.push(format!(
-                        "node {} saw log {origin} rewritten or truncated",
-                        witness.node
+                        "the share of key {name} at node {node} is newer than that backup"
                     ));
                 }
             }
         }
-
-        let unlisted = self
-            .cluster
-            .nodes
-            .iter()
-            .filter(|node| self.listed_logs.iter().all(|log| log.node != node.index));
-        findings.concerns.extend(unlisted.map(|node| {
-            format!("the coordinator has no information on the log of node {}", node.index)
-        }));
     }
 
-    fn ages(&self, findings: &mut Findings) {
+    fn cosignatures(&self, findings: &mut Findings) {
+        for log in &self.listed_logs {
+            let witnesses =
+                log.witnesses.iter().filter(|witness| !witness.cosignature.is_empty()).count();
+            let origin = printable(&log.origin);
+            let size = log.size;
+            let text =
+                format!("log {origin} has {size} entries, and cosignatures of {witnesses} nodes");
+            findings.note(witnesses > 0, text);
+
+            for witness in &log.witnesses {
+                if let v1::WitnessRefusal::Fork | v1::WitnessRefusal::Shrunk = witness.refusal() {
+                    let node = witness.node;
+                    findings
+                        .concerns
+                        .push(format!("node {node} saw log {origin} rewritten or truncated"));
+                }
+            }
+        }
+
+        for v1::NodeInfo { index, .. } in &self.cluster.nodes {
+            if self.listed_logs.iter().all(|log| log.node != *index) {
+                findings
+                    .concerns
+                    .push(format!("the coordinator has no information on the log of node {index}"));
+            }
+        }
+    }
+
+    fn log_ages(&self, findings: &mut Findings) {
         for log in &self.logs {
             if let Some(Ok(first)) = log.entries(log.range().start).next() {
                 let days = self.now_ms.saturating_sub(first.entry.at_ms) / DAY_MS;
@@ -438,10 +418,8 @@ impl Facts {
             } else {
                 format!("the sinks {}", Vec::from_iter(each).join(", "))
             };
-            findings.note(
-                sinks.iter().any(|(_, kind)| *kind != "file"),
-                format!("{} has {has}", config.party),
-            );
+            let leaves_host = sinks.iter().any(|(_, kind)| *kind != "file");
+            findings.note(leaves_host, format!("{} has {has}", config.party));
         }
     }
 

@@ -145,7 +145,7 @@ pub struct Bundle {
     entries: entries::Writer,
     /// Logs that were read without error.
     logs: Vec<Reader>,
-    configured: BTreeSet<String>,
+    configured_parties: BTreeSet<String>,
 }
 
 #[expect(clippy::missing_errors_doc, reason = "every method fails only if it cannot write")]
@@ -167,7 +167,7 @@ impl Bundle {
             metadata,
             roster,
             logs: Vec::new(),
-            configured: BTreeSet::new(),
+            configured_parties: BTreeSet::new(),
         };
 
         for (name, from) in [
@@ -176,7 +176,7 @@ impl Bundle {
             ("cluster.toml", cluster.to_owned()),
         ] {
             match files::read(&from, MAX_FILE) {
-                Ok(bytes) => bundle.put(name, &bytes)?,
+                Ok(bytes) => bundle.add_file(name, &bytes)?,
                 Err(error) => bundle.note_missing(name, error),
             }
         }
@@ -188,7 +188,7 @@ impl Bundle {
         self.metadata.missing.push(format!("{what}: {why}"));
     }
 
-    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
+    fn add_file(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
         let path = self.dir.path().join(name);
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder).map_err(|e| Error::write(folder, &e))?;
@@ -203,7 +203,7 @@ impl Bundle {
         answer: Result<Value, impl Display>,
     ) -> Result<(), Error> {
         match answer {
-            Ok(value) => self.put(name, format!("{value:#}\n").as_bytes()),
+            Ok(value) => self.add_file(name, format!("{value:#}\n").as_bytes()),
             Err(error) => {
                 self.note_missing(name, error);
                 Ok(())
@@ -222,8 +222,8 @@ impl Bundle {
         };
         let Configuration { party, table, log } = configuration;
         let text = format!("# Comments and potentially secret values have been removed.\n{table}");
-        self.put(&format!("configuration/{number}-{party}.toml"), text.as_bytes())?;
-        self.configured.insert(party);
+        self.add_file(&format!("configuration/{number}-{party}.toml"), text.as_bytes())?;
+        self.configured_parties.insert(party);
         log.map_or(Ok(()), |dir| self.add_log(&dir))
     }
 
@@ -253,7 +253,7 @@ impl Bundle {
         let name = format!("checkpoints/{}-{}.txt", origin.party(), hex::encode(root));
         // The checkpoint may already have been added from a damaged copy.
         if !self.dir.path().join(&name).exists() {
-            self.put(&name, log.checkpoint().to_string().as_bytes())?;
+            self.add_file(&name, log.checkpoint().to_string().as_bytes())?;
         }
 
         let mut query = Query::default();
@@ -311,26 +311,27 @@ impl Bundle {
 
         let versions = (1..=state.version.max(state.pending_version)).rev();
         for (version, taken) in versions.zip(0..) {
+            let rest = format!("policies up to version {version}");
             if taken == MAX_POLICIES {
-                self.note_missing(
-                    format_args!("policies up to version {version}"),
-                    format_args!("a bundle holds at most {MAX_POLICIES}"),
-                );
+                self.note_missing(rest, format_args!("a bundle holds at most {MAX_POLICIES}"));
                 break;
             }
 
             let info = match client.policy(version).await {
                 Ok(info) => info,
                 Err(error) => {
-                    self.note_missing(format_args!("policies up to version {version}"), error);
+                    self.note_missing(rest, error);
                     break;
                 }
             };
 
-            self.put(&format!("policies/{version}.toml"), &info.document)?;
+            self.add_file(&format!("policies/{version}.toml"), &info.document)?;
             let consents = Vec::from_iter(info.signatures.iter().map(hex::encode));
             let metadata = json!({"hash": hex::encode(&info.hash), "effective_ms": info.effective_ms, "statements": consents});
-            self.put(&format!("policies/{version}.json"), format!("{metadata:#}\n").as_bytes())?;
+            self.add_file(
+                &format!("policies/{version}.json"),
+                format!("{metadata:#}\n").as_bytes(),
+            )?;
             if version <= state.version && info.effective_ms <= self.metadata.since_ms {
                 break;
             }
@@ -348,9 +349,9 @@ impl Bundle {
         to_json: fn(&Status) -> Value,
     ) -> Result<(), Error> {
         let begun = Instant::now();
-        let requests = self.requests(client, most, to_json).await;
+        let requests = self.list_requests(client, most, to_json).await;
         let lines: String = requests.iter().map(|request| format!("{}\n", request.json)).collect();
-        self.put("requests.jsonl", lines.as_bytes())?;
+        self.add_file("requests.jsonl", lines.as_bytes())?;
 
         let trust = self.roster.trust();
         let mut silent = BTreeSet::new();
@@ -381,7 +382,7 @@ impl Bundle {
                 let sources = Sources { client, logs: &self.logs, archives: &[] };
                 match sources.receipt(id, &answer).await {
                     Ok((receipt, _)) => {
-                        self.put(&format!("{RECEIPTS}{id}.json"), &receipt.to_bytes()?)?;
+                        self.add_file(&format!("{RECEIPTS}{id}.json"), &receipt.to_bytes()?)?;
                         self.metadata.receipts = self.metadata.receipts.saturating_add(1);
                     }
                     Err(error) => {
@@ -410,6 +411,7 @@ impl Bundle {
         log: &v1::LogProofs,
         trust: &Trust,
     ) -> Result<(), Error> {
+        // The coordinator is number 0. A number out of range matches no log.
         let party = match u16::try_from(log.node) {
             Ok(0) => Party::Coordinator,
             node => Party::Node(node.unwrap_or(u16::MAX)),
@@ -438,7 +440,7 @@ impl Bundle {
 
     /// Lists the requests of the period. The query starts earlier, because it
     /// filters by submission time and a request may be signed much later.
-    async fn requests(
+    async fn list_requests(
         &mut self,
         client: &Client,
         most: usize,
@@ -447,7 +449,7 @@ impl Bundle {
         let since_ms = self.metadata.since_ms;
         let mut query = list::Query::default();
         query.from_ms = since_ms.saturating_sub(MAX_LIFETIME_MS);
-        query.until_ms = self.metadata.until_ms.unwrap_or(0);
+        query.until_ms = self.metadata.until_ms.unwrap_or(0); // 0 sets no end.
         query.limit = 500;
 
         let mut found = Vec::new();
@@ -461,9 +463,9 @@ impl Bundle {
                 }
             };
 
-            let was_alive =
+            let was_open =
                 |status: &&Status| status.updated_ms >= since_ms || !status.state.has_ended();
-            for status in page.requests.iter().filter(was_alive) {
+            for status in page.requests.iter().filter(was_open) {
                 if found.len() >= most {
                     let what =
                         format!("requests submitted up to {}", format_utc(status.created_ms));
@@ -474,17 +476,16 @@ impl Bundle {
                 let transfer = transfer_of(status);
                 let has_signature = status.state == State::Released && transfer.is_none();
                 found.push(ListedRequest { id: status.id, json: to_json(status), has_signature });
-                if transfer == Some(status.id) {
-                    for attempt in self.attempts(client, status.id).await {
-                        // The transfers of a batch share their attempts.
-                        if seen_attempts.insert(attempt.id) {
-                            let has_signature = attempt.state == State::Released;
-                            found.push(ListedRequest {
-                                id: attempt.id,
-                                json: to_json(&attempt),
-                                has_signature,
-                            });
-                        }
+                if transfer != Some(status.id) {
+                    continue;
+                }
+
+                for attempt in self.attempts(client, status.id).await {
+                    // The transfers of a batch share their attempts.
+                    if seen_attempts.insert(attempt.id) {
+                        let has_signature = attempt.state == State::Released;
+                        let json = to_json(&attempt);
+                        found.push(ListedRequest { id: attempt.id, json, has_signature });
                     }
                 }
             }
@@ -521,18 +522,15 @@ impl Bundle {
         self.logs.iter().any(|log| log.origin().party() == party)
     }
 
-    /// Lists the entries next to a folder's range that no other folder of its log has supplied.
+    /// Notes the entries just before and after each folder's range that no other folder has. A log
+    /// with archives is spread over several folders.
     fn note_archive_gaps(&mut self) {
         let mut gaps = Vec::new();
         for log in &self.logs {
             let origin = log.origin();
             let range = log.range();
-            let lacks = |index: u64| {
-                !self
-                    .logs
-                    .iter()
-                    .any(|other| other.origin() == origin && other.range().contains(&index))
-            };
+            let folders = || self.logs.iter().filter(|other| other.origin() == origin);
+            let lacks = |index: u64| !folders().any(|folder| folder.range().contains(&index));
             let begins_in_period =
                 log.archived_before_ms().is_ok_and(|ms| ms >= Some(self.metadata.since_ms));
             if begins_in_period && lacks(range.start.saturating_sub(1)) {
@@ -560,7 +558,7 @@ impl Bundle {
                     "pass a copy with --log",
                 );
             }
-            if !self.configured.contains(&party.to_string()) {
+            if !self.configured_parties.contains(&party.to_string()) {
                 self.note_missing(
                     format_args!("the configuration of {party}"),
                     "pass it with --config",
@@ -571,7 +569,7 @@ impl Bundle {
         self.note_archive_gaps();
         self.metadata.entries = self.entries.count();
         let metadata = serde_json::to_value(&self.metadata).map_err(Error::internal)?;
-        self.put(METADATA, format!("{metadata:#}\n").as_bytes())?;
+        self.add_file(METADATA, format!("{metadata:#}\n").as_bytes())?;
         self.entries.finish()?;
         let manifest_hash = manifest::write(self.dir.path(), key)?;
 
@@ -586,7 +584,7 @@ impl Bundle {
 
         // If another process has created this bundle meanwhile, the directory is not empty and the
         // rename fails.
-        let _whole = interrupt::defer()?;
+        let _deferral = interrupt::defer()?;
         let moved = std::fs::rename(self.dir.path(), &path).and_then(|()| sync_folder_of(&path));
         moved.map_err(|e| Error::write(&path, &e))?;
         Ok(FinishedBundle { path, metadata: self.metadata, manifest_hash })

@@ -60,7 +60,7 @@ struct LogFile {
 pub(super) struct Writer {
     dir: PathBuf,
     logs: BTreeMap<Origin, LogFile>,
-    taken: BTreeMap<Party, usize>,
+    counts: BTreeMap<Party, usize>,
     /// Maximum number of entries per service.
     pub(super) capacity: usize,
 }
@@ -72,13 +72,13 @@ impl Writer {
         Ok(Self {
             dir,
             logs: BTreeMap::new(),
-            taken: BTreeMap::new(),
+            counts: BTreeMap::new(),
             capacity: MAX_ENTRIES.checked_div(parties).unwrap_or_default(),
         })
     }
 
     pub(super) fn count(&self) -> usize {
-        self.taken.values().sum()
+        self.counts.values().sum()
     }
 
     /// Adds an entry. Returns `false` if its service has reached its limit.
@@ -89,12 +89,12 @@ impl Writer {
         proof: &Proof,
     ) -> Result<bool, Error> {
         let key = (record.index, Sha256::digest(&record.bytes).into());
-        let taken = self.taken.entry(origin.party()).or_default();
+        let count = self.counts.entry(origin.party()).or_default();
         let of_party = self.logs.keys().filter(|log| log.party() == origin.party());
         match self.logs.get(origin) {
             Some(log) if log.written.contains(&key) => return Ok(true),
             None if of_party.count() >= MAX_LOGS => return Ok(false),
-            _ if *taken >= self.capacity => return Ok(false),
+            _ if *count >= self.capacity => return Ok(false),
             _ => {}
         }
 
@@ -118,7 +118,7 @@ impl Writer {
         writeln!(file, "{line}").map_err(failed)?;
 
         written.insert(key);
-        *taken = taken.saturating_add(1);
+        *count = count.saturating_add(1);
         Ok(true)
     }
 

@@ -63,6 +63,7 @@ impl Manifest {
         let files = hashes(dir)?;
         let mut unlisted = files.clone();
         for line in String::from_utf8_lossy(&text).lines() {
+            // A malformed line is reported as a fault of the manifest, which never lists itself.
             let (hash, name) = line.split_once("  ").unwrap_or((line, MANIFEST));
             match unlisted.remove(name) {
                 Some(found) if found == hash => {}

@@ -20,10 +20,10 @@ use quorate_policy::{
 use super::{VerifyError, attestation::Attestation, statements::ApprovalContext};
 
 /// Maximum number of policy evaluations, since each one verifies every statement again.
-pub(super) const MAX_VERDICTS: usize = 256;
+pub(super) const MAX_EVALUATIONS: usize = 256;
 
 /// A ledger without other payments. Earlier spending cannot be verified here, so the nodes are
-/// trusted for it.
+/// trusted for it. It holds only the request that this one replaces, if any.
 struct IsolatedLedger(Option<EarlierRequest>);
 
 impl LedgerView for IsolatedLedger {
@@ -73,14 +73,14 @@ pub(super) fn evaluate_policy(
         times.iter().flat_map(|time| delays.iter().map(move |delay| (*time, *delay)));
 
     // The requests and approvals that have a delay of their own.
-    let mut subjects =
+    let mut delayed =
         Vec::from_iter(context.embedded.iter().map(|request| request.signed.digest()));
     if has_approval_delay(document) {
-        subjects.extend(statements.iter().filter_map(time_key_of));
+        delayed.extend(statements.iter().filter_map(time_key_of));
     }
 
     let mut fewest_reasons: Option<Vec<Reason>> = None;
-    for (now_ms, delay_ms) in combinations.take(MAX_VERDICTS) {
+    for (now_ms, delay_ms) in combinations.take(MAX_EVALUATIONS) {
         let first_seen_ms = now_ms.saturating_sub(delay_ms);
         let ledger = IsolatedLedger(context.replaced.as_ref().map(|request| EarlierRequest {
             signed: request.signed.clone(),
@@ -97,10 +97,10 @@ pub(super) fn evaluate_policy(
 
         let ApprovalContext { hash, wallet, request, .. } = context;
         let policy = (document, hash);
-        let explanation = if subjects.is_empty() {
+        let explanation = if delayed.is_empty() {
             explain_as(version, policy, wallet, &request.signed, statements, &facts)
         } else {
-            let first_seen = subjects.iter().map(|subject| (*subject, first_seen_ms));
+            let first_seen = delayed.iter().map(|digest| (*digest, first_seen_ms));
             explain_with(policy, wallet, &request.signed, statements, &facts, &first_seen.collect())
         };
 
@@ -116,7 +116,7 @@ pub(super) fn evaluate_policy(
 
     let reasons = Vec::from_iter(fewest_reasons.into_iter().flatten().map(|reason| reason.message));
     let mut why = format!("it does not allow the request: {}", reasons.join("; "));
-    if times.len().saturating_mul(delays.len()) > MAX_VERDICTS {
+    if times.len().saturating_mul(delays.len()) > MAX_EVALUATIONS {
         why.push_str("; too many combinations of delay and time to try them all");
     }
     Err(VerifyError::new("policy", why))

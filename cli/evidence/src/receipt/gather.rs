@@ -25,7 +25,7 @@ use super::{
     statements::{ApprovalContext, VerifiedApproval},
     verify::MAX_STATEMENTS,
 };
-use crate::{Error, ErrorKind};
+use crate::{ACTIVE_POLICY, Error, ErrorKind};
 
 /// Data sources for receipts.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub struct Sources<'s> {
 }
 
 /// The signatures of a request, unverified.
-enum Outcome {
+enum Signatures {
     Stored(Box<Status>),
     Archived { signatures: Vec<Vec<u8>>, signed_tx: Vec<u8> },
 }
@@ -67,7 +67,7 @@ impl Sources<'_> {
     ) -> Result<(Receipt, VerifiedReceipt), Error> {
         let statements = answer.statements.iter().chain(&answer.replaced_statements);
         let mut statements = Vec::from_iter(statements.map(|bytes| bytes.to_vec()));
-        let (intent, outcome) = self.released(id, &mut statements).await?;
+        let (intent, signatures) = self.signed_request(id, &mut statements).await?;
 
         let roster = Roster::from(self.client.cluster());
         let proofs = self.proofs(id, answer)?;
@@ -81,7 +81,8 @@ impl Sources<'_> {
 
         let replaced = match replaced_by_quorum(&roster, &attested) {
             Some(earlier) => {
-                self.replaced(RequestId::from_bytes(earlier), answer, &mut statements).await?
+                self.replaced_intent(RequestId::from_bytes(earlier), answer, &mut statements)
+                    .await?
             }
             None => None,
         };
@@ -125,7 +126,7 @@ impl Sources<'_> {
             receipt.attestations.push(proof);
         }
         (receipt.lines, receipt.lines_v1) = context.receipt_lines(&attestations, &approvals);
-        receipt.add_signatures(outcome, &context.wallet, proofs)?;
+        receipt.add_signatures(signatures, &context.wallet, proofs)?;
 
         // Additions disclose other recipients, so a receipt has them only if it needs them.
         let mut verified = receipt.verify(&retired);
@@ -159,7 +160,7 @@ impl Sources<'_> {
     }
 
     async fn retired_nodes(&self) -> Result<Vec<u16>, Error> {
-        let active = self.client.policy(0).await?;
+        let active = self.client.policy(ACTIVE_POLICY).await?;
         let active = Document::parse(&active.document).map_err(|error| {
             Error::invalid(format_args!("failed to parse the active policy: {error}"))
                 .hint("use the build that the coordinator runs")
@@ -167,13 +168,13 @@ impl Sources<'_> {
         Ok(active.retired_nodes().iter().copied().collect())
     }
 
-    /// Returns the intent and its outcome. Statements of an archived request are appended to
+    /// Returns the intent and its signatures. Statements of an archived request are appended to
     /// `found`.
-    async fn released(
+    async fn signed_request(
         &self,
         id: RequestId,
         found: &mut Vec<Vec<u8>>,
-    ) -> Result<(Hex, Outcome), Error> {
+    ) -> Result<(Hex, Signatures), Error> {
         if let Some(line) = archive::find(self.archives, id)? {
             if State::parse(&line.state) != Some(State::Released) {
                 let message = format!("the request ended as {}, without a signature", line.state);
@@ -183,7 +184,7 @@ impl Sources<'_> {
             let signatures = line.signatures.into_iter().map(|bytes| bytes.0).collect();
             return Ok((
                 line.signed_intent,
-                Outcome::Archived { signatures, signed_tx: line.signed_tx.0 },
+                Signatures::Archived { signatures, signed_tx: line.signed_tx.0 },
             ));
         }
         let status = self.client.status(id).await.map_err(|error| match error {
@@ -195,12 +196,12 @@ impl Sources<'_> {
         if let Some(obstacle) = status.obstacle() {
             return Err(obstacle.into());
         }
-        Ok((Hex(status.signed_intent.clone()), Outcome::Stored(Box::new(status))))
+        Ok((Hex(status.signed_intent.clone()), Signatures::Stored(Box::new(status))))
     }
 
     /// Returns the intent of the replaced request whose approvals the nodes counted, if still
     /// available. Its statements are appended to `found`.
-    async fn replaced(
+    async fn replaced_intent(
         &self,
         id: RequestId,
         answer: &v1::RequestProof,
@@ -223,6 +224,7 @@ impl Sources<'_> {
         Ok(Some(Hex(status.signed_intent)))
     }
 
+    /// Returns the unverified inclusion proofs of the entries about a request, from all sources.
     fn proofs(&self, id: RequestId, answer: &v1::RequestProof) -> Result<Vec<String>, Error> {
         let mut proofs = Vec::from_iter(answer.logs.iter().flat_map(|log| log.proofs.clone()));
         for log in self.logs {
@@ -237,6 +239,7 @@ impl Sources<'_> {
         Ok(proofs)
     }
 
+    /// Finds the key of this ID, with the confirmations of a threshold of nodes.
     async fn key(&self, id: &[u8; 32], roster: &Roster) -> Result<(PublicKey, Key), Error> {
         let wallets = self.client.reported_wallets().await?.into_iter();
         let mut keys = wallets.filter_map(|wallet| wallet.key);
@@ -307,17 +310,17 @@ impl Receipt {
     /// Adds the signatures, and the coordinator's entry for them if it is among the `proofs`.
     fn add_signatures(
         &mut self,
-        outcome: Outcome,
+        unverified: Signatures,
         wallet: &Wallet,
         proofs: Vec<String>,
     ) -> Result<(), Error> {
         let id = RequestId::from_bytes(self.request.0);
-        let (signatures, signed_tx) = match outcome {
-            Outcome::Stored(status) => {
+        let (signatures, signed_tx) = match unverified {
+            Signatures::Stored(status) => {
                 let released = Released::check(id, *status, wallet)?;
                 (released.signatures().to_vec(), released.signed_tx().to_vec())
             }
-            Outcome::Archived { signatures, signed_tx } => (signatures, signed_tx),
+            Signatures::Archived { signatures, signed_tx } => (signatures, signed_tx),
         };
 
         let trust = self.cluster.trust();
@@ -331,6 +334,7 @@ impl Receipt {
     }
 }
 
+/// Verifies the proofs, drops those of retired nodes, and returns the attestations that agree.
 fn attested(id: RequestId, roster: &Roster, proofs: &[String], retired: &[u16]) -> Attested {
     let trust = roster.trust();
     let mut all = Vec::new();

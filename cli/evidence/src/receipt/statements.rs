@@ -1,8 +1,11 @@
 //! Verifies a receipt's statements individually. The policy decides whether they are sufficient.
+//!
+//! A *statement* is an approval, the risk gate's answer, or the initiator's late blockhash. Builds
+//! word a transaction summary differently, so a statement may cover any version of it.
 
 use quorate_client::{RequestId, admin::Wallet};
 use quorate_policy::{
-    approval::Decision,
+    approval::{Approval, Decision},
     document::{Document, PolicyHash},
     evaluate::late_blockhash,
     gate::{SignedGateAnswer, question},
@@ -28,8 +31,8 @@ pub struct VerifiedApproval {
     pub is_carried_over: bool,
     /// The transfer or retry that it approves, if the request is an attempt.
     pub embedded: Option<RequestId>,
-    /// The position of the summary that it covers, among those of its request.
-    pub(super) summary: usize,
+    /// The version that it covers, as an index into the `summaries` of its request.
+    summary_index: usize,
 }
 
 /// A request with the transaction summaries that its approvers can sign.
@@ -61,6 +64,23 @@ impl SummarizedRequest {
         summaries.dedup_by(|older, newer| older.lines == newer.lines);
         Ok(Self { signed, summaries })
     }
+
+    /// Returns the index of the newest summary that an approval covers, or else how it differs from
+    /// the oldest.
+    fn summary_covered_by(
+        &self,
+        approval: &Approval,
+        policy: &PolicyHash,
+    ) -> Result<usize, String> {
+        let mut why = "the request has no summary".to_owned();
+        for (index, summary) in self.summaries.iter().enumerate() {
+            match summary.lines.check(approval, self.signed.intent(), policy.as_bytes()) {
+                Ok(()) => return Ok(index),
+                Err(mismatch) => why = mismatch.to_string(),
+            }
+        }
+        Err(why)
+    }
 }
 
 /// The policy and requests against which statements are verified.
@@ -75,47 +95,51 @@ pub(super) struct ApprovalContext {
 }
 
 impl ApprovalContext {
-    /// Returns a receipt's `lines` and `lines_v1`: the newest details that a node logged, and the
-    /// older ones if another node or an approver used them.
+    /// Returns a receipt's `lines` and `lines_v1`: the newest version that a node logged, and the
+    /// next older one that a node logged or an approver signed, if any.
     pub(super) fn receipt_lines(
         &self,
         attestations: &[Attestation],
         approvals: &[VerifiedApproval],
     ) -> (Vec<String>, Option<Vec<String>>) {
-        let is_logged =
-            |details: &[String]| attestations.iter().any(|node| node.matches_summary(details));
-        let is_approved = |position: usize| {
-            approvals
+        let mut newest: Option<&[String]> = None;
+        for (index, summary) in self.request.summaries.iter().enumerate() {
+            let details = summary.lines.details();
+            let is_logged = attestations.iter().any(|node| node.matches_summary(details));
+            let is_approved = approvals
                 .iter()
-                .any(|approval| !approval.is_carried_over && approval.summary == position)
-        };
+                .any(|approval| !approval.is_carried_over && approval.summary_index == index);
 
-        let versions = self.request.summaries.iter().map(|summary| summary.lines.details());
-        let mut used = versions
-            .enumerate()
-            .skip_while(|(_, details)| !is_logged(details))
-            .filter(|(position, details)| is_logged(details) || is_approved(*position))
-            .map(|(_, details)| details.to_vec());
-        let newest = used.next().unwrap_or_default();
-        (newest, used.next())
+            match newest {
+                None if is_logged => newest = Some(details),
+                Some(newest) if is_logged || is_approved => {
+                    return (newest.to_vec(), Some(details.to_vec()));
+                }
+                _ => {}
+            }
+        }
+        (newest.unwrap_or_default().to_vec(), None)
     }
 
-    /// Verifies a statement. Returns the approval, or `None` for the initiator's late blockhash and
-    /// the risk gate's answer.
+    /// Verifies a statement of any kind, and returns it if it is an approval.
     pub(super) fn verify_statement(
         &self,
         signed: &SignedStatement,
     ) -> Result<Option<VerifiedApproval>, String> {
-        if late_blockhash(&self.document, &self.request.signed, signed).is_some() {
+        if late_blockhash(&self.document, &self.request.signed, signed).is_some()
+            || self.is_gate_answer(signed)?
+        {
             return Ok(None);
         }
+        self.verify_approval(signed).map(Some)
+    }
 
-        if let Some(gate) = self.document.gate() {
-            for request in [&self.request].into_iter().chain(&self.embedded) {
-                let Some(answer) = SignedGateAnswer::read(gate, &request.signed.digest(), signed)
-                else {
-                    continue;
-                };
+    /// Returns whether a statement is the risk gate's answer about the request or an embedded one.
+    /// Fails if it claims to be, but the gate has not signed it.
+    fn is_gate_answer(&self, signed: &SignedStatement) -> Result<bool, String> {
+        let Some(gate) = self.document.gate() else { return Ok(false) };
+        for request in [&self.request].into_iter().chain(&self.embedded) {
+            if let Some(answer) = SignedGateAnswer::read(gate, &request.signed.digest(), signed) {
                 let intent = request.signed.intent();
                 let is_answered = |summary: &Summary| {
                     answer.verifies(gate, &question(intent, &summary.transaction))
@@ -123,10 +147,13 @@ impl ApprovalContext {
                 if !request.summaries.iter().any(is_answered) {
                     return Err("the risk gate has not signed this answer".to_owned());
                 }
-                return Ok(None);
+                return Ok(true);
             }
         }
+        Ok(false)
+    }
 
+    fn verify_approval(&self, signed: &SignedStatement) -> Result<VerifiedApproval, String> {
         let approval = match signed.statement() {
             Statement::Approval(approval) if approval.decision == Decision::Approve => approval,
             _ => return Err("it is neither an approval nor the initiator's blockhash".to_owned()),
@@ -139,16 +166,10 @@ impl ApprovalContext {
             |request: &&SummarizedRequest| request.signed.digest() == approval.request;
         let replaced = self.replaced.iter().find(is_approved);
         let embedded = self.embedded.iter().find(is_approved);
-        let SummarizedRequest { signed: approved, summaries } =
-            replaced.or(embedded).unwrap_or(&self.request);
-        let check = |(position, Summary { lines, .. }): (usize, &Summary)| {
-            let checked = lines.check(approval, approved.intent(), self.hash.as_bytes());
-            checked.map(|()| position).map_err(|e| e.to_string())
-        };
-        let summary = summaries.iter().enumerate().map(check).reduce(Result::or);
-        let summary = summary.ok_or("the request has no summary")??;
+        let approved = replaced.or(embedded).unwrap_or(&self.request);
+        let summary_index = approved.summary_covered_by(approval, &self.hash)?;
 
-        Ok(Some(VerifiedApproval {
+        Ok(VerifiedApproval {
             person: signed.person().to_owned(),
             credential: signed.credential().to_owned(),
             kind: match assurance {
@@ -158,7 +179,7 @@ impl ApprovalContext {
             issued_ms: approval.common.issued_ms,
             is_carried_over: replaced.is_some(),
             embedded: embedded.map(|_| RequestId::from_bytes(approval.request)),
-            summary,
-        }))
+            summary_index,
+        })
     }
 }

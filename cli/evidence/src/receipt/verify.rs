@@ -1,4 +1,7 @@
 //! Verifies a receipt against the roster that it names.
+//!
+//! An *attestation* is the log entry that a node wrote before it released its signature share. A
+//! single node may lie, so a fact counts only if a threshold of attestations states it.
 
 use quorate_client::{PublicKey, Released, RequestId, Status, admin::Wallet};
 use quorate_policy::{
@@ -241,8 +244,7 @@ impl Receipt {
         })
     }
 
-    /// Verifies every statement, and that a threshold of nodes names each approver. Only nodes know
-    /// about suspensions and late approvals.
+    /// Verifies every statement, and that the nodes counted the approvals among them.
     fn verify_statements(
         &self,
         context: &ApprovalContext,
@@ -269,6 +271,18 @@ impl Receipt {
             statements.push(signed);
         }
 
+        self.check_approvers(&approvals, attestations)?;
+        self.check_replaced(context, attestations)?;
+        Ok((statements, approvals))
+    }
+
+    /// Checks that a threshold of nodes names each approver, and that no approver whom all name is
+    /// missing. Only nodes know about suspensions and late approvals.
+    fn check_approvers(
+        &self,
+        approvals: &[VerifiedApproval],
+        attestations: &[Attestation],
+    ) -> Result<(), VerifyError> {
         let nodes_counting = |name: &String| {
             attestations.iter().filter(|node| node.approvers.contains(name)).count()
         };
@@ -290,20 +304,25 @@ impl Receipt {
                 format!("the nodes counted an approval by {name} that is missing from the receipt");
             return Err(VerifyError::new("statements", why));
         }
+        Ok(())
+    }
 
-        if let Some(SummarizedRequest { signed, .. }) = &context.replaced {
-            let keys = context.document.initiator_keys(&signed.intent().initiator);
-            let digest = Some(signed.digest());
-            let naming = attestations.iter().filter(|node| node.replaces() == digest).count();
-            let is_signed = keys.iter().any(|key| signed.verify(key).is_ok());
-            if !is_signed || !self.cluster.is_quorum(naming) {
-                return Err(VerifyError::new(
-                    "replaced",
-                    "it is not the signed request whose approvals the nodes have counted",
-                ));
-            }
+    /// Checks that a replaced request is signed by its initiator, and named by a threshold of nodes.
+    fn check_replaced(
+        &self,
+        context: &ApprovalContext,
+        attestations: &[Attestation],
+    ) -> Result<(), VerifyError> {
+        let Some(SummarizedRequest { signed, .. }) = &context.replaced else { return Ok(()) };
+        let keys = context.document.initiator_keys(&signed.intent().initiator);
+        let digest = Some(signed.digest());
+        let naming = attestations.iter().filter(|node| node.replaces() == digest).count();
+        let is_signed = keys.iter().any(|key| signed.verify(key).is_ok());
+        if !is_signed || !self.cluster.is_quorum(naming) {
+            let why = "it is not the signed request whose approvals the nodes have counted";
+            return Err(VerifyError::new("replaced", why));
         }
-        Ok((statements, approvals))
+        Ok(())
     }
 
     /// Applies the checks that a backend makes on every released request.
@@ -360,7 +379,7 @@ mod tests {
     use quorate_policy::context::SummaryVersion::V1;
 
     use super::*;
-    use crate::receipt::{evaluate::MAX_VERDICTS, tests::receipt};
+    use crate::receipt::{evaluate::MAX_EVALUATIONS, tests::receipt};
 
     #[test]
     fn one_node_cannot_establish_an_approver_or_a_replaced_request() {
@@ -393,7 +412,7 @@ mod tests {
         evaluate_policy(&context, &[], &attested, V1).expect("the gate's default answer allows it");
 
         // Times long before the request are tried first and exhaust the evaluation limit.
-        for at_ms in (0..).take(MAX_VERDICTS) {
+        for at_ms in (0..).take(MAX_EVALUATIONS) {
             let mut early = attested[0].clone();
             early.logged.entry.at_ms = at_ms;
             attested.push(early);

@@ -137,7 +137,7 @@ impl ClusterDir {
         options: EnrollOptions<'_>,
     ) -> Result<(NodeEntry, Enrolled)> {
         let host = HostRequests::read(path)?;
-        // The request code covers one request, so another party could be the carrier's.
+        // The request code covers one request, so whoever carried the file could have added a party.
         let [request @ Request { party: Party::Node { identity, exchange, joins: true }, .. }] =
             host.requests.as_slice()
         else {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_tls::pki::Validity;
 
-use super::{ClusterDir, valid_for};
+use super::{ClusterDir, Holder, valid_for};
 use crate::{
     Error, Result,
     enrollment::{FoundingFile, HostRequests, read_cluster, read_text, revocation_lists},
@@ -90,10 +90,9 @@ impl ClusterDir {
 
         let mut certificates = String::new();
         for (request, grant) in checked {
-            let pem = match known
-                .iter()
-                .find(|holder| holder.name == grant.name && !holder.valid.is_empty())
-            {
+            let is_certified =
+                |holder: &&Holder| holder.name == grant.name && !holder.valid.is_empty();
+            let pem = match known.iter().find(is_certified) {
                 Some(holder) => holder.present_pem.clone(),
                 None => self.certify(&issuer, &grant, &request.spki, validity)?.cert_pem,
             };

@@ -106,6 +106,7 @@ impl Grant {
     pub(super) fn check_key(&self, dir: &ClusterDir, pin: SpkiPin) -> Result<Vec<Leaf>> {
         let name = &self.name;
         let list = dir.revocations()?;
+        // Every certificate that the CA knows, with its holder's name.
         let mut known = Vec::new();
         for holder in dir.local_holders() {
             if let Some(leaf) = dir.local_leaf(&holder)? {

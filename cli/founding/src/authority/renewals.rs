@@ -187,14 +187,15 @@ fn decide(
         ));
     }
 
-    // A coordinator keeps its key, so only the serial number shows that its request is new.
+    // A request is new if it renews the present certificate. A coordinator keeps its key, so only
+    // the serial number shows that.
     let keeps_key = present.role == Role::Coordinator;
     let is_new = |request: &&Renewal| {
         request.current == present.pin && (!keeps_key || request.replaces == present.serial)
     };
-    let (new, old): (Vec<&Renewal>, Vec<&Renewal>) = own.into_iter().partition(is_new);
+    let (new, earlier): (Vec<&Renewal>, Vec<&Renewal>) = own.into_iter().partition(is_new);
     let Some(&renewal) = new.first() else {
-        if old.iter().all(|request| request.pin() == present.pin) {
+        if earlier.iter().all(|request| request.pin() == present.pin) {
             return Decision::Repeat;
         }
         return refuse(

@@ -59,12 +59,9 @@ impl HostRequests {
         };
 
         let mut names = BTreeSet::new();
-        let mut cluster_id = None;
         for request in &host.requests {
-            request.check_cluster(
-                path,
-                cluster_id.get_or_insert_with(|| request.cluster_id.clone()),
-            )?;
+            let first = host.requests.first().unwrap_or(request);
+            request.check_cluster(path, &first.cluster_id)?;
             if !names.insert(request.name.as_str()) {
                 return Err(invalid(format!("two parties named {}", request.name)));
             }

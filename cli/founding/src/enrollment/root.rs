@@ -168,10 +168,9 @@ pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, &
 /// node shares a key with a governor, and that the coordinators can be dialled.
 pub fn check_entries(cluster: &ClusterFile) -> Result<(), String> {
     roster_of(cluster).map_err(|error| error.to_string())?;
-    let identities = cluster.nodes.iter();
-    let identities: BTreeMap<String, u16> = identities
-        .map(|node| (CredentialKey::Ed25519(node.identity).material(), node.index))
-        .collect();
+    let material = |key| CredentialKey::Ed25519(key).material();
+    let identities: BTreeMap<String, u16> =
+        cluster.nodes.iter().map(|node| (material(node.identity), node.index)).collect();
     for governor in &cluster.genesis.governors {
         if let Some(index) = identities.get(&governor.key.material()) {
             return Err(format!("governor {} has the same key as node {index}", governor.person));

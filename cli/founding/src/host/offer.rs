@@ -1,8 +1,8 @@
 //! A party checks the cluster before it takes part.
 //!
-//! Neither the assembler nor the CA is trusted. This host checks its own entry; the fingerprint
-//! shows that every other party checked its entry in the same file. A service has no certificate,
-//! and therefore cannot start, until it has accepted.
+//! Neither the author of the cluster file nor the CA is trusted. This host checks its own entry; the
+//! fingerprint shows that every other party checked its entry in the same file. A service has no
+//! certificate, and therefore cannot start, until it has accepted.
 
 use std::path::{Path, PathBuf};
 
@@ -121,6 +121,7 @@ impl Offer {
         }
     }
 
+    /// Checks the files of a party that has no certificate yet.
     pub(super) fn first(
         file: &Path,
         bundle: Bundle,
@@ -160,6 +161,7 @@ impl Offer {
         Ok(Self { dir, root, previous, own_entry, stage })
     }
 
+    /// Checks a cluster file or a certificate file for a party that has a certificate.
     fn update(file: &Path, dir: HostDir, allowed: AllowedChanges) -> Result<Self> {
         let installed = dir.trust_root()?;
         if !Bundle::is_at(file)? {
@@ -169,15 +171,13 @@ impl Offer {
 
         let bundle = Bundle::read(file)?;
         let root = bundle.root.clone();
-        if root.ca_pem() == installed.ca_pem() {
-            return Self::change(file, dir, installed, root, None, allowed);
-        }
-        if !allowed.new_ca {
+        let new_ca = if root.ca_pem() == installed.ca_pem() { None } else { Some(bundle) };
+        if new_ca.is_some() && !allowed.new_ca {
             return Err(refused(format!("{} names another CA", file.display())).hint(
                 "nothing was installed; tell the other parties. Only if you have agreed to replace the CA, pass --new-ca",
             ));
         }
-        Self::change(file, dir, installed, root, Some(bundle), allowed)
+        Self::change(file, dir, installed, root, new_ca, allowed)
     }
 
     /// Checks a change from the installed files to `root`. Another CA comes with its bundle.

@@ -221,7 +221,8 @@ impl RenewingHolder {
         Renewal::sign(cluster_id, &serial, &current, &TlsKey::open(&self.dir.ensure_next_key()?)?)
     }
 
-    /// Installs whatever is newer, and returns whether the certificate changed.
+    /// Installs whichever of the two published files is newer than the installed one, and returns
+    /// whether the certificate changed. `certificate` is empty if none was published.
     pub fn install(&mut self, certificate: &str, crl: &str) -> Result<bool> {
         let _lock = self.dir.lock()?;
         let root = self.dir.trust_root()?;
@@ -254,7 +255,9 @@ impl RenewingHolder {
             }
         }
 
-        Ok(std::mem::replace(&mut self.leaf, present) != self.leaf)
+        let has_changed = present != self.leaf;
+        self.leaf = present;
+        Ok(has_changed)
     }
 }
 

@@ -1,9 +1,10 @@
 //! A host checks a founding file before its parties accept it.
 //!
-//! A founding is safe if every key in the file is one that a host on the call sent. So each host
-//! checks that its own parties are listed as it sent them, that the cluster file follows from the
-//! listed requests, that no other host is listed, and that all have the same fingerprint. No host
-//! sent the recovery key, so each compares it with a printed page.
+//! The hosts' operators talk to each other on a *call*. A founding is safe if every key in the file
+//! is one that a host on the call sent. So each host checks that its own parties are listed as it
+//! sent them, that the cluster file follows from the listed requests, that no other host is listed,
+//! and that all have the same fingerprint. No host sent the recovery key, so each compares it with a
+//! printed page.
 
 use std::{
     fmt::Display,
@@ -95,7 +96,8 @@ impl Review {
                 Offer::change(path, dir, installed, file.root.clone(), None, allowed)?
             } else {
                 let request = dir.read_request()?;
-                is_founder |= !own_host(&file, &request, &own).map_err(refuse)?.is_joining();
+                let host = own_host(&file, &request, &own).map_err(refuse)?;
+                is_founder |= !host.is_joining();
                 let Some(bundle) = file.bundle(&request)? else {
                     return Err(refuse(format!("has no certificate for {}", request.name)));
                 };

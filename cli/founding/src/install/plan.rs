@@ -91,12 +91,10 @@ impl Paths {
         Ok(match role {
             Role::Node => {
                 let config = quorate_signer_node::Config::load(config).map_err(config_error)?;
+                let recipients = config.backup.map(|backup| backup.recipients);
                 Self {
                     index: Some(config.index),
-                    backup_recipients: config
-                        .backup
-                        .map(|backup| backup.recipients)
-                        .unwrap_or_default(),
+                    backup_recipients: recipients.unwrap_or_default(),
                     store: config.store,
                     written: audit_paths(&config.audit).collect(),
                     public: public(config.cluster, config.tls.ca, config.tls.crl),
@@ -235,22 +233,22 @@ impl Plan {
 
         let mut copied = Vec::new();
         for (key, path) in paths.public {
-            // Includes a file outside the directory, which the copy replaces.
-            let is_ours = has_parent_component(&path) || path.parent() == Some(&folder);
-            if is_ours && let Some(name) = name_of(&path) {
+            // A file under `../` is shared with other services, and this one gets its own copy.
+            let needs_copy = has_parent_component(&path) || path.parent() == Some(&folder);
+            if needs_copy && let Some(name) = name_of(&path) {
                 check_public(&key, &path)?;
                 settings.insert(name.clone(), path);
                 copied.push((key, name));
             }
         }
 
-        let number = || {
+        let coordinator_number = || {
             let name = name_of(&folder)?;
             name.strip_prefix("coordinator-")?.parse::<u16>().ok()
         };
         Ok(Self {
             role,
-            instance: paths.index.or_else(number).unwrap_or(1).to_string(),
+            instance: paths.index.or_else(coordinator_number).unwrap_or(1).to_string(),
             backup_recipients: paths.backup_recipients,
             store: paths.store,
             folder,
@@ -267,12 +265,10 @@ impl Plan {
         let wrong = |why: &str| Error::invalid(format_args!("{}: {why}", self.config.display()));
         let text = read_text(&self.config).map_err(|problem| wrong(&problem.message))?;
         let mut text = Zeroizing::new(text);
-        let moved = self.moved.iter();
-        let moved = moved.map(|(key, inner)| (key, state.join(inner)));
-        let copied = self.copied.iter();
-        for (key, path) in moved.chain(copied.map(|(key, name)| (key, PathBuf::from(name)))) {
-            let path = path.to_str();
-            let path = path.ok_or_else(|| Error::invalid("--state-dir is not UTF-8"))?;
+        let moved = self.moved.iter().map(|(key, inner)| (key, state.join(inner)));
+        let copied = self.copied.iter().map(|(key, name)| (key, PathBuf::from(name)));
+        for (key, path) in moved.chain(copied) {
+            let path = path.to_str().ok_or_else(|| Error::invalid("--state-dir is not UTF-8"))?;
             text = settings::set(&text, key, path).ok_or_else(|| {
                 wrong(&format!("cannot add {key}")).hint("set that key explicitly to its default")
             })?;

@@ -14,7 +14,7 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Option<Zeroizing<String
     let document = DeTable::parse(text).ok()?;
 
     let mut table = document.get_ref();
-    // The offset of the line after the table's header.
+    // The offset of the line after the table's header, or 0 for the top level, which has none.
     let mut start = 0;
     for part in tables.split_terminator('.') {
         let Some((header, below)) = table.iter().find(|(key, _)| key.get_ref() == part) else {

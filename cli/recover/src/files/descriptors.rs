@@ -75,35 +75,32 @@ pub(super) fn write(
 
     let path = location.path.indices();
     let last_change = MIN_LAST_INDEX.max(location.max_change_index.unwrap_or(0));
-    let mut branches = BRANCHES.map(|branch| ([path, branch].concat(), last_change)).to_vec();
+    // The parent path and the last index of each range to scan.
+    let mut ranges = BRANCHES.map(|branch| ([path, branch].concat(), last_change)).to_vec();
     if let Some(children) = &location.children {
-        branches.retain(|(parent, _)| parent != children.parent());
-        branches.push((children.parent().to_vec(), last_change.max(*children.indices().end())));
+        ranges.retain(|(parent, _)| parent != children.parent());
+        ranges.push((children.parent().to_vec(), last_change.max(*children.indices().end())));
     }
 
     // Timestamp 0 scans the whole chain. No descriptor is active, so that the wallet hands out no
     // new address of an exposed key.
     let main = descriptor(path, "")?;
     let mut requests = secret_text(format_args!("[{{\"desc\": \"{}\", \"timestamp\": 0}}", *main))?;
-    for (parent, last) in branches {
+    let mut add_request = |descriptor: &str, range: &str| {
+        write!(requests, r#", {{"desc": "{descriptor}", "timestamp": 0{range}}}"#)
+            .map_err(Error::internal)
+    };
+    for (parent, last) in ranges {
         // A range starts as low as it can: change may share the branch of the deposit addresses,
         // and Bitcoin Core refuses a second import whose range does not include the first.
         let first = last.saturating_sub(MAX_RANGE - 1);
-        let text = descriptor(&parent, "/*")?;
-        write!(
-            requests,
-            ", {{\"desc\": \"{}\", \"timestamp\": 0, \"range\": [{first}, {last}]}}",
-            *text
-        )
-        .map_err(Error::internal)?;
+        add_request(&descriptor(&parent, "/*")?, &format!(r#", "range": [{first}, {last}]"#))?;
     }
 
     // Without `max_change_index`, nodes also allow the first index that a full range lacks.
     if last_change == MAX_RANGE - 1 {
         for branch in BRANCHES {
-            let text = descriptor(&[path, branch, &[MAX_RANGE]].concat(), "")?;
-            write!(requests, ", {{\"desc\": \"{}\", \"timestamp\": 0}}", *text)
-                .map_err(Error::internal)?;
+            add_request(&descriptor(&[path, branch, &[MAX_RANGE]].concat(), "")?, "")?;
         }
     }
     // One line, because `bitcoin-cli -stdin` reads one argument per line.

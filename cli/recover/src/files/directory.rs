@@ -32,7 +32,7 @@ pub fn check_absent(path: &Path) -> Result<(), Error> {
 
 impl SecretDirectory {
     pub(crate) fn create(path: &Path) -> Result<Self, Error> {
-        let _whole = interrupt::defer()?;
+        let _deferral = interrupt::defer()?;
         DirBuilder::new().mode(0o700).create(path).map_err(|e| Error::write(path, &e))?;
         let directory = Self { path: path.to_owned(), unfinished: Some(Unfinished::new(path)) };
         // Some file systems, such as FAT, ignore the mode.
@@ -44,7 +44,7 @@ impl SecretDirectory {
     }
 
     pub(crate) fn write(&self, name: &str, contents: &[u8]) -> Result<(), Error> {
-        let _whole = interrupt::defer()?;
+        let _deferral = interrupt::defer()?;
         let path = self.path.join(name);
         let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
         file.and_then(|mut file| file.write_all(contents)).map_err(|e| Error::write(&path, &e))

@@ -163,9 +163,10 @@ impl ImportedKey<'_> {
         }
 
         let mut shown = self.first_addresses();
-        let label = if shown.is_empty() { "the key's own address" } else { "the first address" };
+        let mut label = "the first address";
         if shown.is_empty() {
-            shown = self.addresses(&[]);
+            shown = self.own_addresses();
+            label = "the key's own address";
         }
         let shown = Vec::from_iter(shown.into_iter().map(|shown| shown.address)).join(" or ");
         let message = format!(
@@ -199,10 +200,11 @@ impl ImportedKey<'_> {
     fn searched_paths(&self) -> Vec<Vec<u32>> {
         let mut paths = vec![Vec::new()];
         paths.extend_from_slice(&self.wallet.first_paths);
+        let has_chain_code = self.chain_code != [0; 32];
         for index in 0..GAP {
             let parents = self.wallet.first_paths.iter().filter_map(|path| path.split_last());
             paths.extend(parents.map(|(_, parent)| [parent, &[index]].concat()));
-            if self.chain_code != [0; 32] {
+            if has_chain_code {
                 paths.extend([vec![index], vec![0, index], vec![1, index], vec![index, 0, 0]]);
                 paths.extend(custodian_paths(index));
             }

@@ -8,12 +8,13 @@ use crate::{DemoError, Result, local::Key};
 
 const HOT_PATH: &str = "m/0/0";
 
-/// Returns the tables to append to a sample policy. The keys are those of the relayer and of its
-/// gas station.
+/// Returns the tables to append to a sample policy. The *gas station* is the machine as which the
+/// relayer sends top-ups.
 pub(super) fn tables(
     sample: &Sample,
     key: &Key,
-    (relayer_key, gas_key): &(String, String),
+    relayer_key: &str,
+    gas_key: &str,
 ) -> Result<String> {
     let chain = format!("ethereum:{CHAIN_ID}");
     let key_id = hex::encode(key.id);

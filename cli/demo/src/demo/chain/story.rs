@@ -1,5 +1,5 @@
-//! The steps of the chain demo. Each transfer pays a customer of its own, so that the balances on
-//! the chain show whether it was paid exactly once.
+//! The steps of the chain demo. Withdrawal N pays customer N, so that the balances on the chain show
+//! whether it was paid exactly once.
 #![expect(clippy::arithmetic_side_effects, reason = "it adds up the demo's own 210 payments")]
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -73,6 +73,13 @@ impl Story<'_> {
         self.chain.wait_for(self.id(customer)?, state).await
     }
 
+    async fn check_state(&mut self, name: &str, customer: u8, state: TransferState) -> Result<()> {
+        let status = self.chain.client.transfer(self.id(customer)?).await?;
+        let detail = format!("{} is {}: {}", status.amount_text, status.state, status.detail);
+        self.report.check(name, status.state == state, detail);
+        Ok(())
+    }
+
     async fn withdrawals(&mut self) -> Result<()> {
         self.report
             .heading("200 withdrawals of USDC at once; one needs approvals and one is denied");
@@ -85,25 +92,10 @@ impl Story<'_> {
         let detail = format!("{mined} are mined without waiting for the other two");
         self.report.check_and_show("withdrawals-mined", mined == 198, detail);
 
-        for (name, customer, state, summary) in [
-            (
-                "withdrawal-denied",
-                UNLISTED_CUSTOMER,
-                TransferState::Void,
-                "one to an unlisted address is denied",
-            ),
-            (
-                "withdrawal-waiting",
-                WAITING,
-                TransferState::Waiting,
-                "one of 25,000 USDC waits for approvals",
-            ),
-        ] {
-            let status = self.chain.client.transfer(self.id(customer)?).await?;
-            let detail = format!("{} is {}: {}", status.amount_text, status.state, status.detail);
-            self.report.check(name, status.state == state, detail);
-            self.report.summary(summary);
-        }
+        self.check_state("withdrawal-denied", UNLISTED_CUSTOMER, TransferState::Void).await?;
+        self.report.summary("one to an unlisted address is denied");
+        self.check_state("withdrawal-waiting", WAITING, TransferState::Waiting).await?;
+        self.report.summary("one of 25,000 USDC waits for approvals");
 
         for person in ["alice", "bob"] {
             self.chain.approve(self.id(WAITING)?, person).await?;

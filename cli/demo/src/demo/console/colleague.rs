@@ -29,7 +29,7 @@ pub(super) struct SimulatedApprover {
 
 /// A governance action that is waiting for this user's signature.
 #[derive(Deserialize)]
-struct Quorum {
+struct Proposal {
     action: String,
     subject: String,
     invitee: Option<String>,
@@ -75,25 +75,25 @@ impl SimulatedApprover {
     /// Returns a description of each.
     pub(super) async fn co_sign(&mut self, cluster: &LocalCluster) -> Result<Vec<String>> {
         self.sign_in().await?;
-        let open: Option<Vec<Quorum>> =
+        let open: Option<Vec<Proposal>> =
             serde_json::from_value(self.call("quorums.json", None).await?)
                 .map_err(DemoError::failed)?;
         let mut signed = Vec::new();
-        for quorum in open.into_iter().flatten() {
-            signed.push(match &quorum.invitee {
+        for proposal in open.into_iter().flatten() {
+            signed.push(match &proposal.invitee {
                 Some(person) => format!("the policy with {person}'s new passkey"),
-                None if quorum.signed.is_empty() => continue,
-                None if quorum.action == "lift" => "the unfreeze".to_owned(),
+                None if proposal.signed.is_empty() => continue,
+                None if proposal.action == "lift" => "the unfreeze".to_owned(),
                 None => "the proposed policy".to_owned(),
             });
-            self.sign_with_key(cluster, &quorum).await?;
+            self.sign_with_key(cluster, &proposal).await?;
         }
         Ok(signed)
     }
 
     /// Signs as the CLI does, because passkeys alone complete no change that allows more.
-    async fn sign_with_key(&mut self, cluster: &LocalCluster, quorum: &Quorum) -> Result<()> {
-        let text = self.statement(&quorum.action, &quorum.subject).await?;
+    async fn sign_with_key(&mut self, cluster: &LocalCluster, proposal: &Proposal) -> Result<()> {
+        let text = self.statement(&proposal.action, &proposal.subject).await?;
         let common = cluster.header(self.name)?;
         let statement = match Statement::parse(text.as_bytes()).map_err(DemoError::failed)? {
             Statement::Policy(consent) => Statement::Policy(PolicyConsent { common, ..consent }),

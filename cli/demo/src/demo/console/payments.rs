@@ -55,8 +55,11 @@ pub(super) async fn make(
     Ok(waiting)
 }
 
-/// Returns whether the request is waiting for an approval that `person` can give.
-pub(super) async fn lacks(client: &Client, id: RequestId, person: &str) -> Result<bool> {
+pub(super) async fn awaits_approval_by(
+    client: &Client,
+    id: RequestId,
+    person: &str,
+) -> Result<bool> {
     let status = client.status(id).await?;
     let mut candidates =
         status.needs.iter().flat_map(|needs| &needs.groups).flat_map(|group| &group.candidates);

@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
-use quorate_client::{Order, Prepared, State};
+use quorate_client::{Order, State};
 use quorate_founding::{people, sample::CREDENTIAL};
 use quorate_policy::credential::CredentialKey;
 
-use super::{EXCHANGE, SOL, Story, TIMEOUT};
+use super::{EXCHANGE, Payment, SOL, Story, TIMEOUT};
 use crate::{
     DemoError, Result,
     demo::report::CHAIN,
@@ -14,12 +14,12 @@ use crate::{
     transactions::solana::transfer,
 };
 
-/// A child of the demo's first key. No other scene uses it.
+/// A child of the demo's first key. No other step uses it.
 const WALLET: &str = "trading";
 const TRADER: &str = "tara";
 const CFO: &str = "fiona";
 
-/// Creates the keys of the trader and the CFO, and returns the scene's part of the policy.
+/// Creates the keys of the trader and the CFO, and returns this step's part of the policy.
 pub(super) fn tables(cluster: &LocalCluster, key: &Key) -> Result<String> {
     let mut text = String::new();
     for (person, group) in [(TRADER, "traders"), (CFO, "cfo")] {
@@ -72,32 +72,30 @@ impl Story<'_> {
         // The backend's certificate does not receive the signatures of the trader's payments.
         let operator = self.cluster.client("operator").await?;
 
-        let started = Instant::now();
-        let (raw, prepared) = self.trade("within-budget", from).await?;
-        self.client.submit(&prepared).await?;
-        let end = operator.wait(prepared.id(), TIMEOUT).await?;
-        self.report.released("within-budget", CHAIN, &raw, &end, started);
+        let within = self.prepare_trade("within-budget", from).await?;
+        self.client.submit(&within.prepared).await?;
+        let end = operator.wait(within.prepared.id(), TIMEOUT).await?;
+        self.record_released(&within, CHAIN, &end);
         self.report.check_and_show(
             "within-budget",
             true,
             "tara pays 2 SOL without approval: signed",
         );
 
-        let started = Instant::now();
-        let (raw, prepared) = self.trade("over-budget", from).await?;
-        let status = self.client.submit(&prepared).await?;
-        let budgets = self.client.request_budgets(prepared.id()).await?.budgets;
+        let over = self.prepare_trade("over-budget", from).await?;
+        let id = over.prepared.id();
+        let status = self.client.submit(&over.prepared).await?;
+        let budgets = self.client.request_budgets(id).await?.budgets;
         let is_short =
             budgets.iter().any(|budget| budget.is_exceeded && budget.left.as_deref() == Some("1"));
         let waits = status.state == State::Announced && is_short;
         self.report.check("over-budget", waits, format!("{}: {}", status.state, status.why()));
         self.report.summary("another 2 SOL exceeds the 1 SOL left of her budget: waiting");
 
-        let review = self.review(&prepared).await?;
-        let approval = self.approval(CFO, CREDENTIAL, &review)?;
-        self.client.decide(prepared.id(), &self.cluster.sign(CFO, &approval)?).await?;
-        let end = operator.wait(prepared.id(), TIMEOUT).await?;
-        self.report.released("over-budget", CHAIN, &raw, &end, started);
+        let review = self.review(&over.prepared).await?;
+        self.client.decide(id, &self.approval(CFO, &review)?).await?;
+        let end = operator.wait(id, TIMEOUT).await?;
+        self.record_released(&over, CHAIN, &end);
 
         let budgets = self.client.budgets().await?.budgets;
         let left = budgets.first().and_then(|budget| budget.left.as_deref()).unwrap_or("no");
@@ -109,13 +107,13 @@ impl Story<'_> {
         Ok(())
     }
 
-    /// Builds the trader's next payment of 2 SOL, and its signed intent.
-    async fn trade(&mut self, name: &str, from: [u8; 32]) -> Result<(Vec<u8>, Prepared)> {
-        self.payments = self.payments.saturating_add(1);
-        let raw = transfer(from, EXCHANGE, 2 * SOL, [self.payments; 32])?;
+    /// Prepares the trader's next payment of 2 SOL.
+    async fn prepare_trade(&mut self, name: &'static str, from: [u8; 32]) -> Result<Payment> {
+        let started = Instant::now();
+        let raw = transfer(from, EXCHANGE, 2 * SOL, self.next_blockhash())?;
         let key = people::read_key(&self.cluster.layout().person_key(TRADER))?;
         let order = Order::new(WALLET, raw.clone(), name, TRADER);
         let prepared = self.client.prepare(&order, &key).await?;
-        Ok((raw, prepared))
+        Ok(Payment { name, raw, prepared, started })
     }
 }

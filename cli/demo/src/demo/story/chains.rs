@@ -3,14 +3,11 @@
 
 use std::time::Instant;
 
-use quorate_client::{Order, Prepared, State};
-use quorate_founding::sample::{self, SampleAsset, SampleWallet};
-use quorate_policy::{
-    chain::{Address, BitcoinAddress, BitcoinScript, Network},
-    statement::SignedStatement,
-};
+use quorate_client::State;
+use quorate_founding::sample::{SampleAsset, SampleWallet};
+use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 
-use super::{APPROVAL_DELAY, Story, TIMEOUT};
+use super::{APPROVAL_DELAY, CHAIN, Payment, Story, TIMEOUT, describe_signing, signatures};
 use crate::{
     Result,
     local::Key,
@@ -26,6 +23,7 @@ pub(in crate::demo) const BITCOIN: &str = "btc-hot";
 const PATH: &str = "m/0/0";
 pub(in crate::demo) const CHAIN_ID: u64 = 31_337;
 pub(super) const ETHER: u64 = 1_000_000_000_000_000_000;
+/// One bitcoin in satoshi.
 const COIN: u64 = 100_000_000;
 pub(in crate::demo) const TOKEN_UNIT: u64 = 1_000_000;
 /// On the allow-lists.
@@ -36,13 +34,9 @@ const UNLISTED: [u8; 20] = [0x66; 20];
 /// A token with six decimals.
 pub(in crate::demo) const TOKEN: [u8; 20] = [0x70; 20];
 
-const fn network(script: BitcoinScript) -> BitcoinAddress {
-    BitcoinAddress::new(Network::Regtest, script)
-}
-
 /// Destination of withdrawals: a third-party script.
 const fn vault() -> BitcoinAddress {
-    network(BitcoinScript::P2wsh(VAULT))
+    BitcoinAddress::new(Network::Regtest, BitcoinScript::P2wsh(VAULT))
 }
 
 pub(in crate::demo) fn ethereum_wallet(key: &Key) -> SampleWallet {
@@ -112,14 +106,6 @@ pub(in crate::demo) fn destinations() -> [(&'static str, String); 4] {
     ]
 }
 
-/// A submitted request that is waiting for approvals or its delay.
-pub(super) struct Waiting {
-    name: &'static str,
-    pub(super) raw: Vec<u8>,
-    pub(super) prepared: Prepared,
-    pub(super) started: Instant,
-}
-
 impl Story<'_> {
     pub(super) async fn other_chains(&mut self) -> Result<()> {
         self.report.title("0.2 ETH to the exchange needs no approval (EIP-1559 transfer)");
@@ -130,29 +116,32 @@ impl Story<'_> {
         self.report.title(
             "25,000 ERC-20 tokens and 0.8 BTC (two inputs, change) each need 2 of 3 approvals and a delay",
         );
-        let tokens = erc20_transfer(EXCHANGE, 25_000 * TOKEN_UNIT);
-        let tokens = ethereum(CHAIN_ID, 1, TOKEN_GAS, TOKEN, 0, tokens);
-        let tokens = self.submit_and_approve("erc20-transfer", ETHEREUM, tokens).await?;
-        let coins = self.withdrawal(1, COIN * 8 / 10)?;
-        let coins = self.submit_and_approve("bitcoin-withdrawal", BITCOIN, coins).await?;
-        for waiting in [tokens, coins] {
-            self.check_released_after_delay(waiting).await?;
-        }
+        let call = erc20_transfer(EXCHANGE, 25_000 * TOKEN_UNIT);
+        let raw = ethereum(CHAIN_ID, 1, TOKEN_GAS, TOKEN, 0, call);
+        let mut tokens = self.prepare("erc20-transfer", ETHEREUM, raw).await?;
+        self.submit_and_approve(&mut tokens).await?;
+
+        let raw = self.withdrawal(1, COIN * 8 / 10)?;
+        let mut coins = self.prepare("bitcoin-withdrawal", BITCOIN, raw).await?;
+        self.submit_and_approve(&mut coins).await?;
+
+        self.check_released_after_delay(&tokens).await?;
+        self.check_released_after_delay(&coins).await?;
         self.report.summary(
             "25,000 USDC on Ethereum, and 0.8 BTC: each signed after two approvals and a delay",
         );
 
         self.report.title("Payments that the policy denies regardless of approvals");
         let raw = ethereum(CHAIN_ID, 2, TRANSFER_GAS, UNLISTED, ETHER / 5, Vec::new());
-        self.denied_raw("ethereum-not-on-allow-list", ETHEREUM, raw).await?;
+        self.expect_denied("ethereum-not-on-allow-list", ETHEREUM, raw).await?;
         self.report.summary("0.2 ETH to an unlisted address: denied");
 
         let raw = ethereum(CHAIN_ID, 2, TOKEN_GAS, TOKEN, 0, erc20_approve_all(EXCHANGE));
-        self.denied_raw("ethereum-unlimited-approve", ETHEREUM, raw).await?;
+        self.expect_denied("ethereum-unlimited-approve", ETHEREUM, raw).await?;
         self.report.summary("an unlimited USDC allowance, which no rule allows: denied");
 
         let raw = self.withdrawal(2, COIN * 15 / 10)?;
-        self.denied_raw("bitcoin-over-limit", BITCOIN, raw).await?;
+        self.expect_denied("bitcoin-over-limit", BITCOIN, raw).await?;
         self.report.summary("another 1.5 BTC would exceed the limit of 2 BTC in 24 hours: denied");
         Ok(())
     }
@@ -172,11 +161,6 @@ impl Story<'_> {
         .psbt()
     }
 
-    pub(super) async fn prepared(&self, name: &str, wallet: &str, raw: &[u8]) -> Result<Prepared> {
-        let order = Order::new(wallet, raw.to_vec(), name, sample::INITIATOR);
-        Ok(self.client.prepare(&order, &self.initiator).await?)
-    }
-
     /// Makes a payment that needs no approval.
     pub(super) async fn pay(
         &mut self,
@@ -184,91 +168,63 @@ impl Story<'_> {
         wallet: &str,
         raw: Vec<u8>,
     ) -> Result<()> {
-        let started = Instant::now();
-        let prepared = self.prepared(name, wallet, &raw).await?;
-        self.client.submit(&prepared).await?;
-        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
+        let payment = self.prepare(name, wallet, raw).await?;
+        self.client.submit(&payment.prepared).await?;
+        let end = self.client.wait(payment.prepared.id(), TIMEOUT).await?;
         let chain = self.client.wallet(wallet).await?.chain;
-        self.report.released(name, &chain, &raw, &end, started);
-        self.report.check(
-            name,
-            true,
-            format!(
-                "signed by nodes {:?}, {} verified locally",
-                end.status().signers,
-                signatures(end.signatures().len())
-            ),
-        );
+        self.record_released(&payment, &chain, &end);
+        self.report.check(name, true, describe_signing(&end));
         Ok(())
     }
 
-    /// Submits a payment, prints its summary and has two approvers approve it.
-    pub(super) async fn submit_and_approve(
-        &mut self,
-        name: &'static str,
-        wallet: &str,
-        raw: Vec<u8>,
-    ) -> Result<Waiting> {
-        let prepared = self.prepared(name, wallet, &raw).await?;
-        self.submit_and_approve_prepared(name, raw, prepared).await
+    /// Makes a payment on Solana that needs two approvals and no delay.
+    pub(super) async fn pay_with_approvals(&mut self, mut payment: Payment) -> Result<()> {
+        self.submit_and_approve(&mut payment).await?;
+        let end = self.client.wait(payment.prepared.id(), TIMEOUT).await?;
+        self.record_released(&payment, CHAIN, &end);
+        let detail = format!("approved by two approvers; {}", describe_signing(&end));
+        self.report.check(payment.name, true, detail);
+        Ok(())
     }
 
-    /// Like [`Self::submit_and_approve`], for an intent that is already signed.
-    pub(super) async fn submit_and_approve_prepared(
-        &mut self,
-        name: &'static str,
-        raw: Vec<u8>,
-        prepared: Prepared,
-    ) -> Result<Waiting> {
-        let started = Instant::now();
-        let status = self.client.submit(&prepared).await?;
-        let waits = status.state == State::Announced;
-        let review = self.review(&prepared).await?;
-        let approvals: Vec<SignedStatement> = self.approvals(&review)?;
-        for approval in &approvals {
-            self.client.decide(prepared.id(), approval).await?;
+    /// Submits a payment, prints its summary and has two approvers approve it. Its time counts from
+    /// the submission.
+    async fn submit_and_approve(&mut self, payment: &mut Payment) -> Result<()> {
+        payment.started = Instant::now();
+        let status = self.client.submit(&payment.prepared).await?;
+        let review = self.review(&payment.prepared).await?;
+        for approval in &self.two_approvals(&review)? {
+            self.client.decide(payment.prepared.id(), approval).await?;
         }
-        if !waits {
-            self.report.check(name, false, format!("did not wait for approvals: {}", status.state));
+        if status.state != State::Announced {
+            let detail = format!("did not wait for approvals: {}", status.state);
+            self.report.check(payment.name, false, detail);
         }
-        Ok(Waiting { name, raw, prepared, started })
+        Ok(())
     }
 
-    async fn check_released_after_delay(&mut self, waiting: Waiting) -> Result<()> {
-        let Waiting { name, raw, prepared, started } = waiting;
-        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
-        let waited = started.elapsed();
+    async fn check_released_after_delay(&mut self, payment: &Payment) -> Result<()> {
+        let end = self.client.wait(payment.prepared.id(), TIMEOUT).await?;
+        let waited = payment.started.elapsed();
         let chain = self.client.wallet(&end.status().wallet).await?.chain;
-        self.report.released(name, &chain, &raw, &end, started);
-        self.report.check(
-            name,
-            waited >= APPROVAL_DELAY,
-            format!(
-                "approved by two approvers; signed {:.2} s after submission, {} verified locally",
-                waited.as_secs_f64(),
-                signatures(end.signatures().len())
-            ),
+        self.record_released(payment, &chain, &end);
+        let detail = format!(
+            "approved by two approvers; signed {:.2} s after submission, {} verified locally",
+            waited.as_secs_f64(),
+            signatures(&end)
         );
+        self.report.check(payment.name, waited >= APPROVAL_DELAY, detail);
         Ok(())
     }
 
-    /// Submits a payment that must be denied.
-    pub(super) async fn denied_raw(
+    async fn expect_denied(
         &mut self,
         name: &'static str,
         wallet: &str,
         raw: Vec<u8>,
     ) -> Result<()> {
-        let started = Instant::now();
-        let prepared = self.prepared(name, wallet, &raw).await?;
+        let payment = self.prepare(name, wallet, raw).await?;
         let chain = self.client.wallet(wallet).await?.chain;
-        self.refusal(name, &chain, raw, &prepared, started).await
-    }
-}
-
-fn signatures(count: usize) -> String {
-    match count {
-        1 => "signature".to_owned(),
-        count => format!("{count} signatures"),
+        self.submit_expecting_denial(&payment, &chain).await
     }
 }

@@ -1,16 +1,14 @@
 //! Rolling limits: one payment that uses most of a daily limit, and how much of the rest is
 //! available while a node is down.
 
-use std::time::Instant;
-
 use quorate_client::State;
 use quorate_founding::sample::SampleWallet;
 
-use super::{EXCHANGE, LARGE, SOL, Story, TIMEOUT};
+use super::{EXCHANGE, LARGE, SOL, Story};
 use crate::{DemoError, Result, demo::report::CHAIN, local::Key, transactions::solana::transfer};
 
 /// Wallet for a few large payments; a child of the demo's first key.
-pub(super) const VAULT: &str = "vault";
+const VAULT: &str = "vault";
 const PATH: &str = "m/1";
 /// The limit per 24 hours, including fees.
 const DAILY: u64 = 15 * SOL;
@@ -32,21 +30,11 @@ pub(super) fn vault(key: &Key) -> SampleWallet {
 }
 
 impl Story<'_> {
-    /// Makes one payment of most of the limit.
-    pub(super) async fn nearly_all(&mut self) -> Result<()> {
+    pub(super) async fn most_of_limit(&mut self) -> Result<()> {
         self.report.title("13.5 SOL in one payment, against a limit of 15 SOL in 24 hours, needs 2 of 3 approvals");
         let raw = self.vault_payment(MOST).await?;
-        let waiting = self.submit_and_approve("nearly-all", VAULT, raw).await?;
-        let end = self.client.wait(waiting.prepared.id(), TIMEOUT).await?;
-        self.report.released("nearly-all", CHAIN, &waiting.raw, &end, waiting.started);
-        self.report.check(
-            "nearly-all",
-            true,
-            format!(
-                "approved by two approvers; signed by nodes {:?}, signature verified locally",
-                end.status().signers
-            ),
-        );
+        let payment = self.prepare("nearly-all", VAULT, raw).await?;
+        self.pay_with_approvals(payment).await?;
         self.report.summary(
             "13.5 SOL from the vault wallet, 90% of its own limit: signed after two approvals",
         );
@@ -55,17 +43,15 @@ impl Story<'_> {
 
     /// With one of three nodes down, half of the remaining limit is available. The denial of a larger
     /// payment says so.
-    pub(super) async fn rest_without_a_node(&mut self) -> Result<()> {
+    pub(super) async fn rest_of_limit_without_node(&mut self) -> Result<()> {
         self.report
             .title("1.5 SOL of the vault's limit remains; without node 3, half of it is available");
-        let started = Instant::now();
         let raw = self.vault_payment(LEFT).await?;
-        let prepared = self.prepared("rest-too-large", VAULT, &raw).await?;
-        let status = self.client.submit(&prepared).await?;
-        let reasons = status.reasons.iter();
-        let reasons = reasons.map(|reason| format!("{reason}: {}", reason.remedy));
-        let why = reasons.collect::<Vec<_>>().join("; ");
-        self.report.refused("rest-too-large", CHAIN, &raw, &prepared, &why, started);
+        let payment = self.prepare("rest-too-large", VAULT, raw).await?;
+        let status = self.client.submit(&payment.prepared).await?;
+        let reasons = status.reasons.iter().map(|reason| format!("{reason}: {}", reason.remedy));
+        let why = Vec::from_iter(reasons).join("; ");
+        self.record_refused(&payment, CHAIN, &why);
         let has_figures = why.contains("1.5 SOL left") && why.contains("at most 0.75 SOL");
         let refused = status.state == State::Denied && has_figures;
         self.report.check("rest-too-large", refused, why);
@@ -81,10 +67,8 @@ impl Story<'_> {
 
     /// Builds a payment from the vault that costs `lamports` including its fee.
     async fn vault_payment(&mut self, lamports: u64) -> Result<Vec<u8>> {
-        self.payments = self.payments.saturating_add(1);
         let from = self.client.wallet(VAULT).await?.ed25519();
         let from = from.ok_or_else(|| DemoError::failed("the vault has no ed25519 key"))?;
-        let lamports = lamports.saturating_sub(FEE);
-        transfer(from, EXCHANGE, lamports, [self.payments; 32])
+        transfer(from, EXCHANGE, lamports.saturating_sub(FEE), self.next_blockhash())
     }
 }

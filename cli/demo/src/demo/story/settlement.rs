@@ -1,6 +1,8 @@
 //! A Solana wallet that pays suppliers: after approvals that can take days, and in a token that the
 //! recipient has never held.
 
+use std::time::Instant;
+
 use quorate_client::Order;
 use quorate_founding::sample::{self, SampleAsset, SampleWallet};
 use quorate_node_cli::clock::now_ms;
@@ -12,10 +14,8 @@ use quorate_policy::{
     },
 };
 
-use super::{LARGE, SOL, Story, TIMEOUT};
-use crate::{
-    DemoError, Result, demo::report::CHAIN, local::Key, transactions::solana::durable_transfer,
-};
+use super::{LARGE, Payment, SOL, Story};
+use crate::{DemoError, Result, local::Key, transactions::solana::durable_transfer};
 
 /// A child of the demo's first key.
 pub(in crate::demo) const WALLET: &str = "settlement";
@@ -66,21 +66,12 @@ impl Story<'_> {
         let from = from.ok_or_else(|| missing("ed25519 key"))?;
         let account =
             build::nonce_account(from, "quorate").ok_or_else(|| missing("nonce account"))?;
-        let raw = durable_transfer((from, SUPPLIER), 5 * SOL, account, NONCE)?;
+        let raw = durable_transfer(from, SUPPLIER, 5 * SOL, account, NONCE)?;
         let order = Order::new(WALLET, raw.clone(), NAME, sample::INITIATOR);
         let made_ms = now_ms()?.saturating_sub(AGO_MS);
         let prepared = order.sign(self.client.cluster_id(), &wallet, &self.initiator, made_ms)?;
-        let waiting = self.submit_and_approve_prepared(NAME, raw, prepared).await?;
-        let end = self.client.wait(waiting.prepared.id(), TIMEOUT).await?;
-        self.report.released(NAME, CHAIN, &waiting.raw, &end, waiting.started);
-        self.report.check(
-            NAME,
-            true,
-            format!(
-                "approved by two approvers; signed by nodes {:?}, signature verified locally",
-                end.status().signers
-            ),
-        );
+        self.pay_with_approvals(Payment { name: NAME, raw, prepared, started: Instant::now() })
+            .await?;
         self.report.summary("5 SOL from the settlement wallet, approved after two minutes: signed with a durable nonce");
         Ok(())
     }
@@ -91,8 +82,7 @@ impl Story<'_> {
             "250 USDC to a supplier without a token account: the same transaction creates one",
         );
 
-        let from = self.client.wallet(WALLET).await?.ed25519();
-        let from = from.map(Address::from_bytes);
+        let from = self.client.wallet(WALLET).await?.ed25519().map(Address::from_bytes);
         let from = from.ok_or_else(|| missing("ed25519 key"))?;
         let mint = Address::parse(USDC).map_err(DemoError::failed)?;
         let program = TokenProgram::Token;
@@ -113,9 +103,7 @@ impl Story<'_> {
             Instruction::token_transfer(&token, 250 * USDC_UNIT),
         ];
 
-        self.payments = self.payments.saturating_add(1);
-        let blockhash = [self.payments; 32];
-        let raw = build::message(from, &instructions, blockhash, Version::Legacy);
+        let raw = build::message(from, &instructions, self.next_blockhash(), Version::Legacy);
         let raw = raw.map_err(DemoError::failed)?;
         self.pay("usdc-to-new-recipient", WALLET, raw).await?;
         self.report.summary("250 USDC to a supplier, creating their token account: signed");

@@ -28,11 +28,11 @@ impl Story<'_> {
     /// Replaces the coordinator and sends requests directly to nodes 1 and 2.
     pub(super) async fn takeover(&mut self) -> Result<()> {
         self.report.heading("An attacker takes over the coordinator's host, certificate and key");
-        let (_, plain) = self.order("no-approvals", EXCHANGE, 3 * SOL / 2).await?;
-        let (_, approved) = self.order("approved", EXCHANGE, 3 * SOL / 2 + 7).await?;
+        let unapproved = self.prepare_sol("no-approvals", EXCHANGE, 3 * SOL / 2).await?.prepared;
+        let approved = self.prepare_sol("approved", EXCHANGE, 3 * SOL / 2 + 7).await?.prepared;
         self.client.submit(&approved).await?;
         let review = self.client.review(approved.id()).await?;
-        let approvals = self.approvals(&review)?;
+        let approvals = self.two_approvals(&review)?;
 
         let address =
             self.cluster.made().cluster.coordinator.addr.parse().map_err(DemoError::failed)?;
@@ -47,20 +47,20 @@ impl Story<'_> {
         );
 
         let started = Instant::now();
-        let flipped = flip(approved.as_bytes(), None)?;
-        let resigned = flip(approved.as_bytes(), Some(&self.initiator))?;
-        let plain = Announced::by(&rogue, plain, &approvals).await?;
+        let changed = change_amount(&approved)?;
+        let resigned = change_amount_and_sign(&approved, &self.initiator)?;
+        let unapproved = Announced::by(&rogue, unapproved, &approvals).await?;
         let approved = Announced::by(&rogue, approved, &approvals).await?;
-        let flipped = Announced::by(&rogue, flipped, &approvals).await?;
+        let changed = Announced::by(&rogue, changed, &approvals).await?;
         let resigned = Announced::by(&rogue, resigned, &approvals).await?;
         // Wait out the delay, so that it is not the reason for the refusals.
         tokio::time::sleep(APPROVAL_DELAY.saturating_add(Duration::from_millis(500))).await;
 
         for (name, request, approvals, what) in [
-            ("no-approvals", &plain, &[][..], "1.5 SOL requested without approvals"),
+            ("no-approvals", &unapproved, &[][..], "1.5 SOL requested without approvals"),
             (
                 "byte-changed",
-                &flipped,
+                &changed,
                 &approvals[..],
                 "one byte of the amount changed after two approvals",
             ),
@@ -71,7 +71,7 @@ impl Story<'_> {
                 "the same change, re-signed with the initiator's stolen key and a new idempotency key",
             ),
         ] {
-            let reactions = request.ask_for_shares(&rogue, &self.key.id, approvals).await?;
+            let reactions = request.ask_for_shares(&rogue, &self.hot_key.id, approvals).await?;
             let why =
                 reactions.iter().map(|(node, reaction)| format!("node {node}: {}", reaction.why()));
             let why = why.collect::<Vec<_>>().join("; ");
@@ -85,7 +85,7 @@ impl Story<'_> {
             self.report.summary(&format!("{what}: denied"));
         }
 
-        let reactions = approved.ask_for_shares(&rogue, &self.key.id, &approvals).await?;
+        let reactions = approved.ask_for_shares(&rogue, &self.hot_key.id, &approvals).await?;
         self.report.check(
             "same-question-unchanged",
             !reactions.values().any(Reaction::is_refusal),
@@ -127,9 +127,9 @@ impl Announced {
         key_id: &[u8; 32],
         approvals: &[SignedStatement],
     ) -> Result<BTreeMap<u32, Reaction>> {
-        rogue
-            .sign(&NODES, (key_id, 0), self.prepared.as_bytes(), approvals, &self.acknowledgements)
-            .await
+        let first_epoch = 0;
+        let intent = self.prepared.as_bytes();
+        rogue.sign(&NODES, (key_id, first_epoch), intent, approvals, &self.acknowledgements).await
     }
 }
 
@@ -139,35 +139,30 @@ fn intent_of(prepared: &Prepared) -> Result<Intent> {
         .map_err(DemoError::failed)
 }
 
-/// Changes one byte of the amount in a signed intent. With `key`, re-signs it under a new
-/// idempotency key, so that missing approvals are the only reason to refuse it.
-fn flip(signed: &[u8], key: Option<&SigningKey>) -> Result<Prepared> {
-    let bytes = SignedIntent::decode(signed).map_err(DemoError::failed)?;
-    let mut intent = bytes.intent().clone();
-    let old = intent.raw_tx.clone();
-
-    // The amount is the last eight bytes, little-endian.
-    let at = old.len().saturating_sub(8);
-    if let Some(byte) = intent.raw_tx.get_mut(at) {
-        *byte ^= 1;
+/// Flips one bit of the amount, which is the last eight bytes of a transfer, little-endian.
+fn flip_amount(raw_tx: &mut [u8]) {
+    if let Some([lowest, ..]) = raw_tx.last_chunk_mut::<8>() {
+        *lowest ^= 1;
     }
+}
 
-    Ok(match key {
-        Some(key) => {
-            intent.idempotency_key.push_str("-again");
-            let again = SignedIntent::sign(intent, key).map_err(DemoError::failed)?;
-            Prepared::from_bytes(&again.encode())?
-        }
-        None => {
-            let mut changed = signed.to_vec();
-            let start =
-                signed.windows(old.len()).position(|window| window == old).ok_or_else(|| {
-                    DemoError::failed("the encoded intent does not contain its transaction")
-                })?;
-            if let Some(place) = start.checked_add(at).and_then(|at| changed.get_mut(at)) {
-                *place ^= 1;
-            }
-            Prepared::from_bytes(&changed)?
-        }
-    })
+/// Changes the amount inside the encoded request, and keeps the signature.
+fn change_amount(prepared: &Prepared) -> Result<Prepared> {
+    let raw_tx = intent_of(prepared)?.raw_tx;
+    let mut bytes = prepared.as_bytes().to_vec();
+    let start = bytes.windows(raw_tx.len()).position(|window| window == raw_tx);
+    let encoded_tx = start.and_then(|start| bytes.get_mut(start..)?.get_mut(..raw_tx.len()));
+    let missing = "the encoded intent does not contain its transaction";
+    flip_amount(encoded_tx.ok_or_else(|| DemoError::failed(missing))?);
+    Ok(Prepared::from_bytes(&bytes)?)
+}
+
+/// Changes the amount and signs the request again under a new idempotency key, so that missing
+/// approvals are the only reason to refuse it.
+fn change_amount_and_sign(prepared: &Prepared, key: &SigningKey) -> Result<Prepared> {
+    let mut intent = intent_of(prepared)?;
+    flip_amount(&mut intent.raw_tx);
+    intent.idempotency_key.push_str("-again");
+    let signed = SignedIntent::sign(intent, key).map_err(DemoError::failed)?;
+    Ok(Prepared::from_bytes(&signed.encode())?)
 }
