@@ -1,7 +1,6 @@
 //! Account statements: the rows of one wallet and asset in a period, between two balances.
 //!
-//! The HTTP API, the console and the CLI share this module, so that the same rows give the same
-//! statement everywhere. The opening balance and the rows always add up to the closing balance.
+//! The opening balance and the rows always add up to the closing balance.
 //!
 //! | module | responsibility |
 //! |---|---|

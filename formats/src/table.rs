@@ -163,8 +163,7 @@ impl Row<'_> {
     }
 
     /// Returns whether the row starts with an unquoted `#`.
-    #[must_use]
-    pub fn is_comment(&self) -> bool {
+    pub(crate) fn is_comment(&self) -> bool {
         self.text.trim_start_matches(is_padding).starts_with('#')
     }
 
@@ -183,8 +182,7 @@ impl Row<'_> {
 
     /// Returns whether a cell has an address, or what may be a damaged one. Such a row is never a
     /// title or a heading.
-    #[must_use]
-    pub fn may_have_address(&self) -> bool {
+    pub(crate) fn may_have_address(&self) -> bool {
         let is_damaged = |cell: &str| cell.starts_with("0x") || is_rounded_number(cell);
         has_long_word(self.text) || self.cells.iter().any(|cell| is_damaged(cell))
     }

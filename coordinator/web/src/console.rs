@@ -75,18 +75,17 @@ struct Console {
     site: Site,
     sessions: sessions::Sessions,
     tickets: tickets::Tickets,
-    attempts: sign_in::Attempts,
+    failed_sign_ins: sign_in::FailedSignIns,
     /// By person.
     exports: RunningExports<String>,
 }
 
-/// Builds the console's routes.
 pub(crate) fn pages(site: &Site) -> Pages {
     let console = Console {
         site: site.clone(),
         sessions: sessions::Sessions::default(),
         tickets: tickets::Tickets::default(),
-        attempts: sign_in::attempts(),
+        failed_sign_ins: sign_in::failed_sign_ins(),
         exports: RunningExports::default(),
     };
 

@@ -2,14 +2,16 @@
 
 use std::{
     collections::BTreeMap,
+    io,
     sync::{Arc, Weak},
 };
 
 use axum::{
-    body::Body,
+    body::{Body, Bytes},
     http::header,
     response::{IntoResponse as _, Response},
 };
+use futures_util::{Stream, StreamExt as _};
 use parking_lot::Mutex;
 use quorate_proto::v1::FailureCode;
 
@@ -27,17 +29,33 @@ impl<K> Default for RunningExports<K> {
 }
 
 impl<K: Ord> RunningExports<K> {
-    /// Starts an export, which runs until the result is dropped.
-    pub(crate) fn take(&self, owner: K) -> Result<Arc<()>, Problem> {
+    pub(crate) fn take(&self, owner: K) -> Result<ExportSlot, Problem> {
         let mut running = self.0.lock();
-        running.retain(|_, turn| turn.strong_count() > 0);
+        running.retain(|_, slot| slot.strong_count() > 0);
         if running.contains_key(&owner) {
             let message = "another export of yours is running";
             return Err(refuse(FailureCode::Limit, message, "try again when it has ended"));
         }
-        let turn = Arc::new(());
-        running.insert(owner, Arc::downgrade(&turn));
-        Ok(turn)
+        let slot = ExportSlot(Arc::new(()));
+        running.insert(owner, Arc::downgrade(&slot.0));
+        Ok(slot)
+    }
+}
+
+/// An owner's one running export. Dropping it lets the owner start another.
+pub(crate) struct ExportSlot(Arc<()>);
+
+impl ExportSlot {
+    /// Returns a body that holds the slot until the download ends or is abandoned. An error aborts
+    /// the connection, so that a partial file is never taken for a complete one.
+    pub(crate) fn into_body<T: Into<Bytes> + 'static>(
+        self,
+        parts: impl Stream<Item = io::Result<T>> + Send + 'static,
+    ) -> Body {
+        Body::from_stream(parts.inspect(move |_| {
+            // Naming the slot moves it into the stream.
+            let _slot = &self;
+        }))
     }
 }
 
@@ -54,10 +72,10 @@ mod tests {
 
     #[test]
     fn each_owner_has_one_export_at_a_time() {
-        let turns = RunningExports::default();
-        let held = turns.take("ann");
-        assert!(turns.take("ann").is_err() && turns.take("ben").is_ok());
+        let exports = RunningExports::default();
+        let held = exports.take("ann");
+        assert!(exports.take("ann").is_err() && exports.take("ben").is_ok());
         drop(held);
-        assert!(turns.take("ann").is_ok());
+        assert!(exports.take("ann").is_ok());
     }
 }

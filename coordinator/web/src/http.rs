@@ -1,5 +1,7 @@
 //! The HTTP listener, which serves the JSON API under `/v1` and the console.
 //!
+//! Limits count a call against an [`Account`]: the caller's identity or session, or else its address.
+//!
 //! | module | responsibility |
 //! |---|---|
 //! | `listener` | connections: their TLS, accounts and limits |
@@ -82,10 +84,4 @@ type SessionFinder = dyn Fn(&Request) -> Option<SignedIn> + Send + Sync;
 pub(crate) struct Pages {
     pub(crate) router: Router,
     pub(crate) session: Box<SessionFinder>,
-}
-
-impl Pages {
-    fn none() -> Self {
-        Self { router: Router::new(), session: Box::new(|_| None) }
-    }
 }

@@ -89,11 +89,9 @@ pub fn read_entries(
             continue;
         }
         if is_title {
-            problems.push(
-                row.note(
-                    "the line is above the heading but may have an address; move or delete it",
-                ),
-            );
+            let message =
+                "the line is above the heading but may have an address; move or delete it";
+            problems.push(row.note(message));
             continue;
         }
 

@@ -160,7 +160,6 @@ impl ParsedList {
         }
     }
 
-    /// Fails if the list has grown past its bound.
     pub(super) fn check_size(&self) -> Result<(), String> {
         let counts =
             [self.addresses.len(), self.unread.len(), self.invalid.len(), self.doubtful.len()];

@@ -48,12 +48,10 @@ pub struct StatementLine {
 }
 
 impl StatementLine {
-    /// Joins the references of its payments.
     pub(super) fn reference(&self) -> String {
         join_filled(self.references.iter().map(|payment| payment.reference.as_str()))
     }
 
-    /// Joins the notes of its payments.
     pub(super) fn note(&self) -> String {
         join_filled(self.references.iter().map(|payment| payment.note.as_str()))
     }

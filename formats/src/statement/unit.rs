@@ -23,14 +23,12 @@ impl Default for Unit {
 }
 
 impl Unit {
-    /// Returns an asset's unit under a policy.
-    #[must_use]
-    pub fn of(policy: &Document, chain: Chain, asset: Asset) -> Self {
+    pub(crate) fn of(policy: &Document, chain: Chain, asset: Asset) -> Self {
         let named = network_unit(policy, chain, asset);
         named.map(|(name, decimals)| Self { name: name.to_owned(), decimals }).unwrap_or_default()
     }
 
-    /// Like [`Self::of`], for a chain and an asset as rows spell them.
+    /// Returns an asset's unit under a policy, for a chain and an asset as rows spell them.
     #[must_use]
     pub fn of_row(policy: &Document, chain: &str, asset: &str) -> Self {
         match (Chain::parse(chain), Asset::read(asset)) {

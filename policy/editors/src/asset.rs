@@ -310,7 +310,6 @@ impl NewToken {
     }
 }
 
-/// Renders an `[[asset]]` entry.
 pub(crate) fn asset_table(chain: Chain, asset: Asset, name: &str, decimals: u8) -> NewTable {
     NewTable::of("chain", chain)
         .with_string("asset", asset)

@@ -80,7 +80,6 @@ pub(super) fn kind(t: Text, kind: RowKind) -> &'static str {
     t.name("row_kind", kind.as_str())
 }
 
-/// Returns the badges of a row.
 pub(super) fn marks(t: Text, row: &Row) -> Vec<Mark> {
     let marks = row.marks.iter().map(|mark| {
         let is_alarm = matches!(mark.as_str(), "block_list" | "lookalike" | "unsigned");

@@ -49,6 +49,7 @@ impl Changes {
         let comparison = compare(old, new);
         let loosens = comparison.change == Change::Loosen;
         let cautions = cautions(Some(old), new, Some(visit.api().cluster_file()));
+        let list = comparison.differences.iter().map(|difference| entry(t, old, new, difference));
         let codes = cautions.new_keys.iter().map(|key| Fact::new(&key.name, &key.check_code));
         Self {
             verdict: if loosens {
@@ -57,11 +58,7 @@ impl Changes {
                 Tone::Good.says(t.say("change.tightens"))
             },
             loosens,
-            list: comparison
-                .differences
-                .iter()
-                .map(|difference| entry(t, old, new, difference))
-                .collect(),
+            list: list.collect(),
             codes: codes.collect(),
             warnings: warnings(visit, new, &cautions),
             reasons: comparison.reasons,
@@ -75,14 +72,13 @@ fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
     let suspensions = visit.calls.suspended();
     let mut warnings = Vec::new();
     for record in &cautions.reinstated {
-        warnings.push(
-            match suspensions.iter().find(|known| known.record.as_ref() == record.as_bytes()) {
-                Some(known) => {
-                    t.fill("change.reinstates", &[&known.person, &known.credential, &known.by])
-                }
-                None => t.say("change.reinstates_unknown").to_owned(),
-            },
-        );
+        let known = suspensions.iter().find(|known| known.record.as_ref() == record.as_bytes());
+        warnings.push(match known {
+            Some(known) => {
+                t.fill("change.reinstates", &[&known.person, &known.credential, &known.by])
+            }
+            None => t.say("change.reinstates_unknown").to_owned(),
+        });
     }
     if cautions.several_keepers_change {
         warnings.push(t.say("change.keepers").to_owned());

@@ -39,7 +39,9 @@ fn parse_person(text: &str) -> Result<PersonId, Problem> {
 
 pub(super) fn show(guest: &Guest) -> Outcome {
     let named = Query::parse(guest.uri.query())?.text("person");
-    named.as_deref().map(parse_person).transpose()?;
+    if let Some(name) = &named {
+        parse_person(name)?;
+    }
     guest.show(guest.t.say("enrol.title"), &Page { t: guest.t, person: named.unwrap_or_default() })
 }
 
@@ -48,7 +50,7 @@ pub(super) fn may_invite(document: &Document, inviter: &str, person: &PersonId) 
         && (inviter == person.as_str() || proposals::governs(document, inviter))
 }
 
-fn purpose(person: &PersonId) -> String {
+fn ticket_purpose(person: &PersonId) -> String {
     format!("invitation/{person}")
 }
 
@@ -70,7 +72,7 @@ pub(super) async fn invite(visit: Visit, invitee: Invitee) -> Outcome {
 
     let inviter = format!("{}/{}", me.person, me.credential);
     let expires_ms = clock::now_ms().saturating_add(INVITATION_MS);
-    let ticket = console.tickets.issue(&purpose(&person), &inviter, expires_ms)?;
+    let ticket = console.tickets.issue(&ticket_purpose(&person), &inviter, expires_ms)?;
     // Browsers do not send a fragment, so no proxy logs it.
     let link = format!("{}/console/enrol?person={person}#{ticket}", console.site.origin.as_str());
     Ok(json(&json!({"link": link})))
@@ -78,22 +80,27 @@ pub(super) async fn invite(visit: Visit, invitee: Invitee) -> Outcome {
 
 /// Verifies an invitation and returns its issuer. An invitation is valid only as long as the
 /// passkey with which it was issued.
-fn inviter<'i>(guest: &Guest, person: &PersonId, invitation: &'i str) -> Result<&'i str, Problem> {
+fn verify_invitation<'i>(
+    guest: &Guest,
+    person: &PersonId,
+    invitation: &'i str,
+) -> Result<&'i str, Problem> {
     let policy = guest.api().active_policy()?;
-    let content = guest.console.tickets.open(&purpose(person), invitation, clock::now_ms());
-    let (inviter, credential) = content.and_then(|text| text.split_once('/')).ok_or_else(ended)?;
+    let content = guest.console.tickets.open(&ticket_purpose(person), invitation, clock::now_ms());
+    let (inviter, credential) =
+        content.and_then(|text| text.split_once('/')).ok_or_else(invalid_invitation)?;
     if guest.console.sessions.is_redeemed(invitation)
         || policy.document().credential(inviter, credential).is_none()
         || !may_invite(policy.document(), inviter, person)
     {
-        return Err(ended());
+        return Err(invalid_invitation());
     }
     // A new passkey is a loosening. Refuse it before the invitation is used up.
     guest.api().check_loosening_possible()?;
     Ok(inviter)
 }
 
-fn ended() -> Problem {
+fn invalid_invitation() -> Problem {
     let message = "the invitation has expired, has been used, or is for somebody else";
     forbid(message, "ask for a new link").field("invitation")
 }
@@ -106,7 +113,7 @@ pub(super) struct Invitation {
 }
 
 pub(super) async fn check(guest: Guest, shown: Invitation) -> Outcome {
-    inviter(&guest, &parse_person(&shown.person)?, &shown.invitation)?;
+    verify_invitation(&guest, &parse_person(&shown.person)?, &shown.invitation)?;
     Ok(json(&json!({})))
 }
 
@@ -140,7 +147,7 @@ pub(super) async fn enrol(guest: Guest, new: Enrolment) -> Outcome {
     let key = CredentialKey::from(&passkey.map_err(|error| unusable(&error))?);
 
     if let Some(invitation) = &new.invitation {
-        let inviter = inviter(&guest, &person, invitation)?;
+        let inviter = verify_invitation(&guest, &person, invitation)?;
         let policy = guest.api().active_policy()?;
         // The passkey already exists, so pick a free name instead of starting over.
         for number in 2_u32.. {
@@ -151,7 +158,7 @@ pub(super) async fn enrol(guest: Guest, new: Enrolment) -> Outcome {
         }
 
         if !guest.console.sessions.redeem(invitation, INVITATION_MS, clock::now_ms()) {
-            return Err(ended());
+            return Err(invalid_invitation());
         }
         let drafted = run_blocking({
             let api = guest.api().clone();

@@ -31,7 +31,7 @@ use super::{
     visit::{Outcome, Visit},
 };
 use crate::{
-    export::{CSV, file},
+    export::{CSV, ExportSlot, file},
     http::Problem,
 };
 
@@ -86,8 +86,8 @@ async fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Resu
         return Err(Problem::malformed("text", visit.guest.t.say("payments.too_many")));
     }
 
-    let turn = visit.guest.console.exports.take(visit.me.person.clone())?;
-    let mut export = Export { visit, format, search: Some(search), first: true, _turn: turn };
+    let slot = visit.guest.console.exports.take(visit.me.person.clone())?;
+    let mut export = Export { visit, format, search: Some(search), first: true, _slot: slot };
     // Fetch the first page now, so that an invalid search is reported before the headers are sent.
     let start = [head.as_bytes().to_vec(), export.next().await?.unwrap_or_default()];
     let rest = stream::try_unfold(export, |mut export| async move {
@@ -105,7 +105,7 @@ struct Export {
     search: Option<Search>,
     /// Whether no row has been written yet.
     first: bool,
-    _turn: Arc<()>,
+    _slot: ExportSlot,
 }
 
 impl Export {

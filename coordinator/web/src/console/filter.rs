@@ -93,18 +93,19 @@ impl Filter {
         let day = |name| {
             form.parsed(name, "fault.date", |text| parse_utc(&format!("{text}T00:00:00Z")).ok())
         };
-        let holding = form.parsed("asset", "fault.choice", |text| {
+        let chain_and_asset = form.parsed("asset", "fault.choice", |text| {
             let (chain, asset) = text.split_once('/')?;
             books::asset(chain, asset)
         })?;
         let amount = |name| {
             let Some(text) = form.filled(name) else { return Ok(None) };
-            let (chain, asset) = holding.ok_or_else(|| FieldError::new(name, "fault.no_asset"))?;
+            let (chain, asset) =
+                chain_and_asset.ok_or_else(|| FieldError::new(name, "fault.no_asset"))?;
             let amount = base_units(text, network_unit(document, chain, asset));
             amount.map(Some).map_err(|error| FieldError::new(name, message_key(&error)))
         };
 
-        let (chain, asset) = holding.unzip();
+        let (chain, asset) = chain_and_asset.unzip();
         let wallet =
             document.wallets().values().find(|wallet| wallet.id.as_str() == form.get("wallet"));
         let recipient = |text: &str| match PastedAddress::parse(text) {

@@ -23,19 +23,6 @@ fn has_amount(row: &Row, search: &Search) -> bool {
         && search.max_amount.is_none_or(|most| amount <= most)
 }
 
-/// Returns the conditions of a search that the index of the books can apply, apart from its text.
-fn row_filter(search: &Search) -> RowFilter {
-    RowFilter {
-        wallet: search.wallet.clone(),
-        asset: search.asset.map(|asset| asset.to_string()),
-        kinds: vec![RowKind::Deposit, RowKind::Held],
-        from_ms: search.from_ms,
-        to_ms: search.until_ms,
-        transaction_hash: None,
-        address: search.recipient.map(|address| address.to_string()),
-    }
-}
-
 fn is_transaction_hash(text: &str) -> bool {
     HASH_LENGTHS.contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
@@ -52,7 +39,16 @@ pub(super) async fn search<T>(
     if search.state.is_some() {
         return Ok(page);
     }
-    let mut filter = row_filter(search);
+
+    let mut filter = RowFilter {
+        wallet: search.wallet.clone(),
+        asset: search.asset.map(|asset| asset.to_string()),
+        kinds: vec![RowKind::Deposit, RowKind::Held],
+        from_ms: search.from_ms,
+        to_ms: search.until_ms,
+        transaction_hash: None,
+        address: search.recipient.map(|address| address.to_string()),
+    };
     // The assets and amounts that the text may stand for. A row must have one of them.
     let mut amounts = Vec::new();
     if let Some(text) = &search.text {

@@ -106,11 +106,8 @@ impl<'v> OwnAddresses<'v> {
 
     fn address(&self, wallet: &Wallet, child: Option<u32>) -> Option<Address> {
         let Some(child) = child else {
-            return self
-                .main
-                .iter()
-                .find(|(owner, _)| owner.id == wallet.id)
-                .map(|(_, main)| *main);
+            let (_, main) = self.main.iter().find(|(owner, _)| owner.id == wallet.id)?;
+            return Some(*main);
         };
         let path = children_of(self.visit.document(), &wallet.id)?.path_of(child)?;
         self.visit.calls.wallet_address(wallet, &path)
@@ -118,6 +115,9 @@ impl<'v> OwnAddresses<'v> {
 
     /// Classifies a transfer by its recipient's address. The selector is the initiator's claim, and
     /// a refused request may have a false one.
+    ///
+    /// Gas for a deposit address is a top-up, and a payment from deposit addresses to a main address
+    /// is a sweep. Any other payment among the policy's wallets is internal.
     fn destination(
         &self,
         wallet: &Wallet,

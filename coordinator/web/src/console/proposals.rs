@@ -29,16 +29,6 @@ pub(super) fn governs(document: &Document, person: &str) -> bool {
         .is_some_and(|voter| required.any(|asked| voter.groups().contains(&asked.group)))
 }
 
-fn check_governs(visit: &Visit) -> Result<(), Problem> {
-    if visit.may_propose() {
-        return Ok(());
-    }
-    Err(forbid(
-        "you are in no group that signs policies, or your passkey is suspended",
-        "ask somebody who signs policies",
-    ))
-}
-
 /// Returns a draft of the next version, with the same content as the policy in force.
 pub(super) fn successor(api: &Api) -> Result<String, Problem> {
     draft::successor(&api.active_policy_info()?.document).map_err(internal)
@@ -63,7 +53,11 @@ async fn check_adds(visit: &Visit, text: String) -> Result<(), Problem> {
 pub(super) async fn open(visit: &Visit, text: String) -> Result<PolicyHash, Problem> {
     match RecordKind::of(text.as_bytes()) {
         Some(_) => check_adds(visit, text.clone()).await?,
-        None => check_governs(visit)?,
+        None if visit.may_propose() => {}
+        None => {
+            let message = "you are in no group that signs policies, or your passkey is suspended";
+            return Err(forbid(message, "ask somebody who signs policies"));
+        }
     }
     let me = &visit.me;
     // Whoever stole a suspended passkey must not propose in the owner's name or use up the owner's
@@ -112,6 +106,7 @@ pub(super) async fn draft(visit: Arc<Visit>) -> Outcome {
 }
 
 pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
+    // A suspended passkey may read only the proposals in whose quorum it counts.
     if visit.me.suspended {
         quorum::find(&visit, visit.id()?).await?.ok_or_else(unknown)?;
     }

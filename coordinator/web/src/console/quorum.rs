@@ -87,10 +87,6 @@ pub(super) async fn find(visit: &Visit, id: [u8; 32]) -> Result<Option<Quorum>, 
     Ok(open(visit).await?.into_iter().find(|quorum| quorum.collection.id == id))
 }
 
-pub(super) async fn lifting(visit: &Visit) -> Result<Option<Quorum>, Problem> {
-    Ok(open(visit).await?.into_iter().find(|quorum| quorum.collection.proposal().is_none()))
-}
-
 /// Lists the changes that wait for this person's signature, as JSON.
 pub(super) async fn list(visit: Arc<Visit>) -> Outcome {
     let mine = open(&visit).await?.into_iter().filter(|quorum| quorum.asks_me);

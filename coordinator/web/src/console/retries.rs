@@ -1,5 +1,8 @@
 //! Shows the conflict key that people look up before a retry, and prepares a retry for a passkey.
 //!
+//! All transactions of one round of a transfer share a conflict key, such as a nonce or Solana's
+//! marker account, so at most one of them can pay. A retry starts another round.
+//!
 //! The page's script encodes the intent itself, and submits it like a transfer.
 
 use quorate_coordinator_engine::clock;

@@ -44,12 +44,9 @@ pub(super) async fn widen(visit: &Visit, search: &mut Search) -> Result<bool, Pr
 /// those with exactly that name first.
 async fn recipients(visit: &Visit, text: &str) -> Result<Vec<Address>, Problem> {
     let query = EntryQuery {
-        list: None,
-        chain: None,
-        states: Vec::new(),
         search: text.to_owned(),
-        after: None,
         limit: MAX_MATCHES.saturating_add(1),
+        ..EntryQuery::default()
     };
     let has_lists = !visit.document().address_lists().is_empty();
     let book =

@@ -75,19 +75,20 @@ impl Session {
 /// token.
 #[derive(Default)]
 pub(super) struct Sessions {
-    open: Mutex<BTreeMap<Name, Session>>,
-    redeemed: Mutex<BTreeMap<Name, u64>>,
+    open: Mutex<BTreeMap<TokenHash, Session>>,
+    /// The used sign-in challenges and invitations, each with the time until which it is kept.
+    redeemed: Mutex<BTreeMap<TokenHash, u64>>,
 }
 
 /// The hash of a session's token or of a ticket.
-pub(super) type Name = [u8; 32];
+pub(super) type TokenHash = [u8; 32];
 
-pub(super) fn name(token: &str) -> Name {
+pub(super) fn token_hash(token: &str) -> TokenHash {
     Sha256::digest(token).into()
 }
 
 /// Derives the CSRF token that a session's pages send with every call.
-pub(super) fn csrf_token(session: &Name) -> String {
+pub(super) fn csrf_token(session: &TokenHash) -> String {
     hex::encode(
         Sha256::new_with_prefix("quorate/console/v1/csrf\n").chain_update(session).finalize(),
     )
@@ -98,39 +99,40 @@ impl Sessions {
     pub(super) fn redeem(&self, ticket: &str, life_ms: u64, now_ms: u64) -> bool {
         let mut redeemed = self.redeemed.lock();
         redeemed.retain(|_, until_ms| now_ms <= *until_ms);
-        redeemed.insert(name(ticket), now_ms.saturating_add(life_ms)).is_none()
+        redeemed.insert(token_hash(ticket), now_ms.saturating_add(life_ms)).is_none()
     }
 
     pub(super) fn is_redeemed(&self, ticket: &str) -> bool {
-        self.redeemed.lock().contains_key(&name(ticket))
+        self.redeemed.lock().contains_key(&token_hash(ticket))
     }
 
-    pub(super) fn begin(&self, name: Name, holder: Holder, now_ms: u64) {
+    pub(super) fn begin(&self, session_id: TokenHash, holder: Holder, now_ms: u64) {
         let mut open = self.open.lock();
         open.retain(|_, session| session.lasts(now_ms));
         let own = open.iter().filter(|(_, session)| session.holder.passkey == holder.passkey);
-        let own: Vec<_> = own.map(|(name, session)| (session.began_ms, *name)).collect();
+        let own: Vec<_> =
+            own.map(|(session_id, session)| (session.began_ms, *session_id)).collect();
         if own.len() >= PER_PASSKEY
             && let Some((_, oldest)) = own.iter().min()
         {
             open.remove(oldest);
         }
-        open.insert(name, Session { holder, began_ms: now_ms, active_ms: now_ms });
+        open.insert(session_id, Session { holder, began_ms: now_ms, active_ms: now_ms });
     }
 
     /// Looks up a session. `active` resets the idle timeout; it is false for a page's background
     /// refresh.
-    pub(super) fn find(&self, name: &Name, active: bool, now_ms: u64) -> Option<Holder> {
+    pub(super) fn find(&self, session_id: &TokenHash, active: bool, now_ms: u64) -> Option<Holder> {
         let mut open = self.open.lock();
-        let session = open.get_mut(name).filter(|session| session.lasts(now_ms))?;
+        let session = open.get_mut(session_id).filter(|session| session.lasts(now_ms))?;
         if active {
             session.active_ms = now_ms;
         }
         Some(session.holder.clone())
     }
 
-    pub(super) fn end(&self, name: &Name) {
-        self.open.lock().remove(name);
+    pub(super) fn end(&self, session_id: &TokenHash) {
+        self.open.lock().remove(session_id);
     }
 }
 
@@ -142,7 +144,8 @@ mod tests {
 
     fn holder(person: &str) -> Holder {
         let device =
-            SoftwareAuthenticator::new(&name(person), "localhost", "http://localhost").unwrap();
+            SoftwareAuthenticator::new(&token_hash(person), "localhost", "http://localhost")
+                .unwrap();
         Holder {
             person: person.into(),
             credential: "phone".into(),

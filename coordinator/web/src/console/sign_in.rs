@@ -38,9 +38,9 @@ const PER_MINUTE: NonZeroU32 = NonZeroU32::MIN.saturating_add(19);
 
 /// Failed sign-ins per address. A valid assertion is never counted, so guessing cannot lock anyone
 /// out.
-pub(super) type Attempts = CallLimit<Option<Remote>>;
+pub(super) type FailedSignIns = CallLimit<Option<Remote>>;
 
-pub(super) fn attempts() -> Attempts {
+pub(super) fn failed_sign_ins() -> FailedSignIns {
     CallLimit::with_quota(Quota::per_minute(PER_MINUTE))
 }
 
@@ -145,7 +145,8 @@ fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holde
             Err(_) => {}
         }
     }
-    guest.console.attempts.check(&guest.remote)?;
+    // Counts this failure. Above the rate, the limit's refusal replaces the problem.
+    guest.console.failed_sign_ins.check(&guest.remote)?;
     Err(problem)
 }
 
@@ -188,7 +189,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     audit::session(&guest, "signed-in", &holder);
 
     let token = Zeroizing::new(hex::encode(random_bytes()?));
-    let session = sessions::name(&token);
+    let session = sessions::token_hash(&token);
     console.sessions.begin(session, holder, now_ms);
     let (name, attributes) = guest.session_cookie();
     let cookie = [(header::SET_COOKIE, format!("{name}={}; {attributes}", *token))];

@@ -1,5 +1,5 @@
 //! The two steps of every action: drafting the text to sign, and accepting that text with the
-//! passkey's assertion.
+//! passkey's assertion. These signed statements are unrelated to the books' account statements.
 
 use quorate_coordinator_engine::collection::{Collection, Subject, unfreeze_statement};
 use quorate_coordinator_store::store::RequestId;

@@ -17,7 +17,8 @@ enum Source {
     Request,
 }
 
-/// A position in the list. As a cursor, it selects the entries below it.
+/// A position in the list. As a cursor, it selects the entries below it. Within a millisecond,
+/// requests are above rows, and the number 0 is below all entries of its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ListPosition {
     pub(super) time_ms: u64,

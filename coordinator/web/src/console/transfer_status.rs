@@ -1,4 +1,4 @@
-//! Presents the state of a transfer on its chain, and who vouches for it.
+//! Presents the state of a transfer on its chain, and the source of that state.
 
 use quorate_coordinator_store::{state::State, store::search::Payment};
 use quorate_policy::{
@@ -57,17 +57,7 @@ pub(super) fn is_unsigned(transfer: &v1::TransferStatus) -> bool {
     matches!(transfer.state(), Some(TransferState::Waiting | TransferState::Approved))
 }
 
-/// Names the source of a state that describes the chain.
-fn source(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
-    match transfer.vouched_by.as_str() {
-        "relayer" => Some(t.one("chain.by_relayer", &transfer.reported_by)),
-        "observers" => Some(t.say("chain.by_observers").to_owned()),
-        "approvers" => Some(t.say("chain.by_approvers").to_owned()),
-        _ => None,
-    }
-}
-
-/// Returns the obstacle that the relayer reports for a transfer that it cannot send.
+/// Returns the problem in the relayer's report, if that keeps it from sending the transfer.
 pub(super) fn obstacle(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
     let is_open = matches!(
         transfer.state(),
@@ -169,8 +159,12 @@ impl Progress {
             Some(Step { name: t.name("transfer_state", step.as_str()), is_reached, is_current })
         };
         let report = transfer.report.as_ref().filter(|report| !report.problem.is_empty());
-        let source = source(t, transfer)
-            .unwrap_or_else(|| t.name("vouched_by", &transfer.vouched_by).to_owned());
+        let source = match transfer.vouched_by.as_str() {
+            "relayer" => t.one("chain.by_relayer", &transfer.reported_by),
+            "observers" => t.say("chain.by_observers").to_owned(),
+            "approvers" => t.say("chain.by_approvers").to_owned(),
+            other => t.name("vouched_by", other).to_owned(),
+        };
         let facts = [
             Some(Fact::new(t.say("chain.source"), source)),
             fee_text(document, transfer).map(|fee| Fact::new(t.say("chain.fee"), fee)),

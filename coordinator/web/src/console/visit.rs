@@ -1,5 +1,5 @@
-//! Wrappers for the console's pages and calls, with and without a session. Every handler is reached
-//! through one of them.
+//! Wrappers for the console's pages, which a browser gets, and calls, which a page's script posts.
+//! Every handler is reached through one of them.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ pub(super) struct Guest {
 /// A request from a signed-in user, with the policy under which it is handled.
 pub(super) struct Visit {
     pub(super) guest: Guest,
-    pub(super) session: sessions::Name,
+    pub(super) session: sessions::TokenHash,
     pub(super) me: Holder,
     pub(super) policy: Arc<Installed>,
     pub(super) calls: Calls,
@@ -115,26 +115,25 @@ impl Guest {
     }
 
     /// Returns the session that the cookie names, whether or not it is valid.
-    fn session(&self) -> Option<sessions::Name> {
+    fn session(&self) -> Option<sessions::TokenHash> {
         let (name, _) = self.session_cookie();
-        cookie(&self.headers, name).map(sessions::name)
+        cookie(&self.headers, name).map(sessions::token_hash)
     }
 
     /// Authenticates the request. Returns `None` without a valid session.
-    fn signed_in(self) -> Option<Result<Visit, Problem>> {
-        let session = self.session()?;
+    fn signed_in(self) -> Result<Option<Visit>, Problem> {
+        let Some(session) = self.session() else { return Ok(None) };
         let active = !self.is_background();
-        let me = self.console.sessions.find(&session, active, clock::now_ms())?;
-        let policy = self.api().active_policy().ok()?;
+        let me = self.console.sessions.find(&session, active, clock::now_ms());
+        let Some(me) = me else { return Ok(None) };
+        let Ok(policy) = self.api().active_policy() else { return Ok(None) };
         if !me.is_valid(policy.document()) {
             self.console.sessions.end(&session);
-            return None;
+            return Ok(None);
         }
 
-        Some(match self.api().admit(&Caller::client(Account::Session(session), &me.person)) {
-            Ok(calls) => Ok(Visit { guest: self, session, me, policy, calls }),
-            Err(failure) => Err(failure.into()),
-        })
+        let calls = self.api().admit(&Caller::client(Account::Session(session), &me.person))?;
+        Ok(Some(Visit { guest: self, session, me, policy, calls }))
     }
 
     fn check_origin(&self) -> Result<(), Problem> {
@@ -198,7 +197,9 @@ pub(super) fn account(console: &Arc<Console>, request: &Request) -> Option<Signe
     let policy = guest.api().active_policy().ok()?;
     holder.is_valid(policy.document()).then(|| SignedIn {
         session: Account::Session(session),
-        passkey: Account::Passkey(sessions::name(&CredentialKey::from(&holder.passkey).material())),
+        passkey: Account::Passkey(sessions::token_hash(
+            &CredentialKey::from(&holder.passkey).material(),
+        )),
     })
 }
 
@@ -232,10 +233,10 @@ fn page_for(admits: Admits, show: PageHandler) -> Endpoint {
     get(move |State(console): Shared, request: Request| async move {
         let guest = Guest::new(console, &request);
         let next: String = form_urlencoded::byte_serialize(guest.target().as_bytes()).collect();
-        let Some(visit) = guest.signed_in() else {
+        let Some(visit) = guest.signed_in()? else {
             return Ok(Redirect::to(&format!("/console/sign-in?next={next}")).into_response());
         };
-        let visit = Arc::new(visit?);
+        let visit = Arc::new(visit);
         if visit.me.suspended && admits == Admits::InForce {
             return Ok(Redirect::to("/console/policy").into_response());
         }
@@ -293,11 +294,10 @@ fn call_for(admits: Admits, act: CallHandler<Visit>) -> Endpoint {
         let refused = |field, message| forbid(message, "load the page again").field(field);
         let guest = Guest::new(console, &request);
         guest.check_origin()?;
-        let visit =
-            guest.signed_in().ok_or_else(|| refused("Cookie", "the session has ended"))??;
-        let due = sessions::csrf_token(&visit.session);
+        let visit = guest.signed_in()?.ok_or_else(|| refused("Cookie", "the session has ended"))?;
+        let expected = sessions::csrf_token(&visit.session);
         let given = visit.guest.header("x-csrf-token");
-        if !bool::from(due.as_bytes().ct_eq(given.as_bytes())) {
+        if !bool::from(expected.as_bytes().ct_eq(given.as_bytes())) {
             return Err(refused("X-CSRF-Token", "the CSRF token does not belong to this session"));
         }
         if admits == Admits::InForce {

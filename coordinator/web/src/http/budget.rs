@@ -23,7 +23,7 @@ const TOTAL: usize = 128 << 20;
 
 /// The reservations of large bodies, by call number.
 #[derive(Debug, Default)]
-pub(super) struct Budget {
+pub(super) struct BodyMemory {
     calls: AtomicU64,
     bodies: Mutex<BTreeMap<u64, Reservation>>,
 }
@@ -34,35 +34,35 @@ struct Reservation {
     bytes: usize,
 }
 
-impl Budget {
-    pub(super) fn allowance(
+impl BodyMemory {
+    pub(super) fn permit(
         self: &Arc<Self>,
         connection: Arc<Connection>,
         timeout: Duration,
-    ) -> Arc<Allowance> {
+    ) -> Arc<BodyPermit> {
         let call = self.calls.fetch_add(1, Ordering::Relaxed);
-        Arc::new(Allowance { budget: Arc::clone(self), call, connection, timeout })
+        Arc::new(BodyPermit { memory: Arc::clone(self), call, connection, timeout })
     }
 }
 
 /// The memory and time allowed for one call's body; an extension of every request. Dropping it
 /// frees the reservation.
 #[derive(Debug)]
-pub(super) struct Allowance {
-    budget: Arc<Budget>,
+pub(super) struct BodyPermit {
+    memory: Arc<BodyMemory>,
     call: u64,
     connection: Arc<Connection>,
     pub(super) timeout: Duration,
 }
 
-impl Allowance {
+impl BodyPermit {
     /// Sets the call's reservation to `bytes`.
     pub(super) fn reserve(&self, bytes: usize) -> Result<(), Failure> {
         if bytes <= SMALL {
             return Ok(());
         }
         let account = *self.connection.account.lock();
-        let mut bodies = self.budget.bodies.lock();
+        let mut bodies = self.memory.bodies.lock();
         bodies.insert(self.call, Reservation { account, bytes });
 
         let own = bodies.values().filter(|body| body.account == account);
@@ -78,8 +78,8 @@ impl Allowance {
     }
 }
 
-impl Drop for Allowance {
+impl Drop for BodyPermit {
     fn drop(&mut self) {
-        self.budget.bodies.lock().remove(&self.call);
+        self.memory.bodies.lock().remove(&self.call);
     }
 }

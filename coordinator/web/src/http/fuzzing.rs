@@ -9,7 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 
-use super::{budget::Budget, input, listener::Connection, problem, v1::submission::Submission};
+use super::{budget::BodyMemory, input, listener::Connection, problem, v1::submission::Submission};
 
 /// An error response.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub async fn json_body(
     timeout: Duration,
 ) -> Result<Vec<u8>, Problem> {
     let connection = Arc::new(Connection::new(Ipv4Addr::LOCALHOST.into()));
-    request.extensions_mut().insert(Arc::<Budget>::default().allowance(connection, timeout));
+    request.extensions_mut().insert(Arc::<BodyMemory>::default().permit(connection, timeout));
 
     input::json_body(request, most).await.map_err(Problem)
 }

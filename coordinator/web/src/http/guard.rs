@@ -24,7 +24,7 @@ use tokio::time::{sleep, timeout};
 use tower::ServiceExt as _;
 
 use super::{
-    Pages, Problem, Remote, Site, budget::Budget, forbid, listener::Connection, refuse, route,
+    Pages, Problem, Remote, Site, budget::BodyMemory, forbid, listener::Connection, refuse, route,
 };
 use crate::console;
 
@@ -63,7 +63,7 @@ pub(super) struct Guard {
     config: Http,
     api: Router,
     pages: Pages,
-    bodies: Arc<Budget>,
+    bodies: Arc<BodyMemory>,
     unsigned: CallLimit,
 }
 
@@ -71,7 +71,11 @@ impl Guard {
     pub(super) fn new(site: Site, config: Http, unread: &Arc<Unread>) -> Self {
         Self {
             api: route::router(site.clone(), unread),
-            pages: if config.console { console::pages(&site) } else { Pages::none() },
+            pages: if config.console {
+                console::pages(&site)
+            } else {
+                Pages { router: Router::new(), session: Box::new(|_| None) }
+            },
             bodies: Arc::default(),
             unsigned: CallLimit::new(UNSIGNED_PER_SECOND, UNSIGNED_BURST),
             site,
@@ -131,11 +135,11 @@ impl Guard {
         }
 
         // Held until the response, because the body stays in memory that long.
-        let allowance = self.bodies.allowance(Arc::clone(&connection), self.config.client_timeout);
+        let permit = self.bodies.permit(Arc::clone(&connection), self.config.client_timeout);
         let extensions = request.extensions_mut();
         extensions.insert(remote);
         extensions.insert(Arc::clone(&connection));
-        extensions.insert(Arc::clone(&allowance));
+        extensions.insert(Arc::clone(&permit));
 
         if is_api(&request) {
             self.run_api(anonymous, request).await

@@ -15,7 +15,7 @@ use serde::{
 };
 use tokio::time::timeout;
 
-use super::{Problem, budget::Allowance};
+use super::{Problem, budget::BodyPermit};
 
 pub(super) const JSON: &str = "application/json";
 
@@ -58,10 +58,10 @@ fn check_json(headers: &HeaderMap) -> Result<(), Problem> {
 
 /// Reads a body of at most `most` bytes.
 pub(super) async fn body(request: Request, most: usize) -> Result<Vec<u8>, Problem> {
-    let allowance = request.extensions().get::<Arc<Allowance>>().cloned();
-    let allowance = allowance
+    let permit = request.extensions().get::<Arc<BodyPermit>>().cloned();
+    let permit = permit
         .ok_or_else(|| Failure::new(FailureCode::Internal, "the call bypassed the HTTP guard"))?;
-    let patience = allowance.timeout;
+    let patience = permit.timeout;
 
     let mut body = request.into_body();
     let mut bytes = Vec::new();
@@ -73,7 +73,7 @@ pub(super) async fn body(request: Request, most: usize) -> Result<Vec<u8>, Probl
                 return Err(too_large(most));
             }
 
-            allowance.reserve(size)?;
+            permit.reserve(size)?;
             let Some(frame) = body.frame().await else {
                 return Ok(bytes);
             };

@@ -33,12 +33,7 @@ pub(crate) struct Problem {
 
 impl Problem {
     pub(crate) fn new(status: StatusCode, code: FailureCode, detail: impl Into<String>) -> Self {
-        Self {
-            status,
-            failure: Box::new(Failure::new(code, detail)),
-            field: None,
-            key_holder: None,
-        }
+        Self { status, ..Self::from(Failure::new(code, detail)) }
     }
 
     /// Reports an invalid body member, parameter or header.

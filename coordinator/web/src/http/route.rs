@@ -5,17 +5,13 @@ use std::{borrow::Cow, io, sync::Arc};
 
 use axum::{
     Router,
-    body::Body,
     extract::{FromRequestParts as _, RawPathParams, Request},
     http::header,
     response::{IntoResponse as _, Response},
     routing::{MethodFilter, on},
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture};
-use quorate_coordinator_engine::{
-    api::Calls,
-    intake::{limit::Account, unread::Unread},
-};
+use quorate_coordinator_engine::intake::{limit::Account, unread::Unread};
 use quorate_proto::{
     limits,
     v1::{Failure, FailureCode},
@@ -174,7 +170,7 @@ impl Route {
     }
 
     /// Marks the operation as operator-only in the description, and refuses other callers before
-    /// their body is read. The handler still needs [`Calls::operator`].
+    /// their body is read. The handler still needs `Calls::operator`.
     pub(super) fn for_operators(mut self) -> Self {
         if let Access::Admitted { operators_only, .. } = &mut self.access {
             *operators_only = true;
@@ -217,6 +213,8 @@ impl Route {
         Ok((given, Request::from_parts(head, body)))
     }
 
+    /// Admits a call and runs its handler. `unread` bounds the bytes of responses that an account
+    /// has not read yet.
     async fn answer(
         &self,
         site: Arc<Site>,
@@ -226,6 +224,7 @@ impl Route {
         let (operators_only, handler) = match &self.access {
             Access::Admitted { operators_only, handler } => (*operators_only, handler),
             Access::Anybody(handler) => {
+                // These operations have no parameters, so this refuses any.
                 self.arguments(request).await?;
                 return Ok(([(header::CONTENT_TYPE, JSON)], handler(&site)?).into_response());
             }
@@ -257,35 +256,23 @@ impl Route {
                 Ok(([(header::CONTENT_TYPE, JSON)], bytes).into_response())
             }
             Handler::Csv(handler, running) => {
-                let turn = running.take(account)?;
+                let slot = running.take(account)?;
                 let file = handler(call).await?;
-                Ok(download(file, calls, site, Arc::clone(unread), account, turn))
+                let unread = Arc::clone(unread);
+                let parts = file.parts.map(move |part| {
+                    if site.stopping.is_cancelled() {
+                        return Err(io::Error::other("the coordinator is stopping"));
+                    }
+                    let held = part.and_then(|bytes| {
+                        calls.check_access()?;
+                        Ok(unread.hold(account, bytes.into())?)
+                    });
+                    held.map_err(|problem| io::Error::other(problem.detail()))
+                });
+                Ok(export::file(&file.name, export::CSV, slot.into_body(parts)))
             }
         }
     }
-}
-
-/// Streams a file. An error aborts the connection, so that a part is never taken for the whole.
-fn download(
-    file: CsvFile,
-    calls: Calls,
-    site: Arc<Site>,
-    unread: Arc<Unread>,
-    account: Account,
-    turn: Arc<()>,
-) -> Response {
-    let parts = file.parts.map(move |part| {
-        let _running = &turn;
-        if site.stopping.is_cancelled() {
-            return Err(io::Error::other("the coordinator is stopping"));
-        }
-        let held = part.and_then(|bytes| {
-            calls.check_access()?;
-            Ok(unread.hold(account, bytes.into())?)
-        });
-        held.map_err(|problem| io::Error::other(problem.detail()))
-    });
-    export::file(&file.name, export::CSV, Body::from_stream(parts))
 }
 
 fn encode(answer: &impl Serialize) -> Answer {
@@ -301,16 +288,12 @@ fn health(is_healthy: bool, otherwise: &str) -> Answer {
     Err(refuse(FailureCode::Unavailable, otherwise, "see `quorate cluster status`"))
 }
 
-fn payment_health(site: &Site) -> Answer {
-    health(site.api.accepts_payments(), "payments are unavailable")
-}
-
-fn admin_health(site: &Site) -> Answer {
-    health(site.api.accepts_administration(), "this coordinator is unavailable")
-}
-
-/// Returns every operation.
 pub(super) fn all() -> Vec<Route> {
+    let payment_health =
+        |site: &Site| health(site.api.accepts_payments(), "payments are unavailable");
+    let admin_health =
+        |site: &Site| health(site.api.accepts_administration(), "this coordinator is unavailable");
+
     let mut routes = v1::routes();
     routes.extend([
         Route::new(HEALTH, Access::Anybody(payment_health))

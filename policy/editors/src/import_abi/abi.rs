@@ -11,7 +11,6 @@ use super::function::{Function, Interface, Skipped, plain};
 /// The maximum number of objects and strings around an ABI.
 const MAX_WRAPPERS: usize = 5;
 
-/// Returns the functions of an ABI.
 pub(super) fn interface(json: Value) -> Result<Interface, String> {
     let mut interface = Interface::default();
     for item in unwrap(json)? {

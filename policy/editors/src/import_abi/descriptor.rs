@@ -91,9 +91,8 @@ impl Descriptor {
 
             match function {
                 Ok(function) => {
-                    interface
-                        .functions
-                        .push(FieldReader::annotate(&self.0, chain, function, format));
+                    let annotated = FieldReader::annotate(&self.0, chain, function, format);
+                    interface.functions.push(annotated);
                 }
                 Err(why) => {
                     interface.skipped.push(Skipped::new(key.split('(').next().unwrap_or(key), why));

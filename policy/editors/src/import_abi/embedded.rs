@@ -20,9 +20,7 @@ pub(super) struct CallEntry {
 }
 
 /// Returns the entry for a function that exists to make calls, and `None` for any other function.
-///
-/// # Errors
-/// The arguments have no known layout. A guess could take a delegate call for a plain one.
+/// Fails if the layout is unknown, because a guess could take a delegate call for a plain one.
 pub(super) fn entry(signature: &Signature, target: &Target) -> Result<Option<CallEntry>, String> {
     let CallArguments { calldata, operations, is_executor, .. } = CallArguments::of(signature);
     let leaves = signature.leaves();

@@ -1,9 +1,11 @@
-//! The statement of a wallet's asset over a period, as a page and as a CSV file.
+//! The statement of an account over a period, as a page and as a CSV file.
+//!
+//! An account is one asset of one wallet. The form's field `balance` selects it.
 
 use std::{io, sync::Arc};
 
 use askama::Template;
-use axum::{body::Body, http::StatusCode};
+use axum::http::StatusCode;
 use futures_util::StreamExt as _;
 use quorate_coordinator_engine::{api::books::WalletTotal, clock};
 use quorate_formats::statement::{AccountStatement, Period, StatementLine, Warning};
@@ -37,6 +39,7 @@ const ROWS: u32 = 100;
 struct Page {
     t: Text,
     form: Form,
+    /// The accounts to choose from.
     balances: Vec<Fact>,
     months: Vec<String>,
     source: Option<BooksSource>,
@@ -94,7 +97,7 @@ fn period(t: Text, period: Period) -> String {
     }
 }
 
-fn balance_name(document: &Document, wallet: &str, (chain, asset): (Chain, Asset)) -> String {
+fn account_name(document: &Document, wallet: &str, (chain, asset): (Chain, Asset)) -> String {
     let asset = display::asset(document, chain, asset);
     let network = display::network(chain);
     format!("{wallet} · {asset} ({network})")
@@ -137,7 +140,7 @@ impl StatementSummary {
         }
 
         Self {
-            title: balance_name(document, &statement.wallet, asset),
+            title: account_name(document, &statement.wallet, asset),
             period: period(t, statement.period),
             bounds,
             warnings,
@@ -201,25 +204,24 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let books = visit.calls.books_status().await?;
     let totals = visit.calls.wallet_totals(None).await?;
 
-    let value = |total: &WalletTotal| format!("{}/{}", total.wallet, total.asset);
-    let chosen =
-        totals.iter().find(|total| value(total) == form.get("balance")).map(|total| &total.chain);
-    let balances = totals.iter().filter_map(|total| {
-        let name = balance_name(document, &total.wallet, books::asset(&total.chain, &total.asset)?);
-        Some(Fact::new(name, value(total)))
+    let account_id = |total: &WalletTotal| format!("{}/{}", total.wallet, total.asset);
+    let chosen = totals.iter().find(|total| account_id(total) == form.get("balance"));
+    let accounts = totals.iter().filter_map(|total| {
+        let name = account_name(document, &total.wallet, books::asset(&total.chain, &total.asset)?);
+        Some(Fact::new(name, account_id(total)))
     });
 
     let opened_ms =
         books.iter().flat_map(|status| &status.chains).map(|progress| progress.opened_ms).min();
     let mut page = Page {
         t,
-        balances: balances.collect(),
+        balances: accounts.collect(),
         months: months(opened_ms.unwrap_or_else(clock::now_ms), clock::now_ms(), form.get("month")),
         source: books.as_ref().map(|status| {
             let chains = status
                 .chains
                 .iter()
-                .filter(|progress| chosen.is_none_or(|chain| *chain == progress.chain));
+                .filter(|progress| chosen.is_none_or(|total| total.chain == progress.chain));
             BooksSource::new(t, status, chains)
         }),
         form,
@@ -246,17 +248,14 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     visit.show_as(status, "statements", t.say("section.statements"), &page).await
 }
 
-/// Streams the file. A later error aborts the connection, so that a partial file is never taken for
-/// a complete one.
 pub(in crate::console) async fn csv(visit: Arc<Visit>) -> Outcome {
     let form = Form::read(visit.guest.uri.query(), &FIELDS)?;
     let scope = statement_form::scope(&form, visit.document())
         .map_err(|error| error.problem(visit.guest.t))?;
-    let turn = visit.guest.console.exports.take(visit.me.person.clone())?;
+    let slot = visit.guest.console.exports.take(visit.me.person.clone())?;
     let csv = statement::csv(visit.calls.clone(), Arc::clone(&visit.policy), scope).await?;
     let parts = csv.parts.map(move |part| {
-        let _turn = &turn;
         visit.check_session().and(part).map_err(|problem| io::Error::other(problem.detail()))
     });
-    Ok(file(&csv.name, CSV, Body::from_stream(parts)))
+    Ok(file(&csv.name, CSV, slot.into_body(parts)))
 }

@@ -125,10 +125,6 @@ fn row(visit: &Visit, listed: ListedEntry) -> Row {
     }
 }
 
-fn terms(t: Text, list: &AddressList) -> Fact {
-    Fact::new(&list.id, display::with_delay(t, display::requirement(t, &list.add), list.delay))
-}
-
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let t = visit.guest.t;
     let search = Search::read(visit.guest.uri.query())?;
@@ -140,11 +136,14 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let lists = visit.document().address_lists();
     let own: Vec<&AddressList> =
         lists.values().filter(|list| visit.is_in(&list.add.group)).collect();
+    let terms = |list: &AddressList| {
+        Fact::new(&list.id, display::with_delay(t, display::requirement(t, &list.add), list.delay))
+    };
 
     let page = Page {
         t,
         search,
-        lists: lists.values().map(|list| terms(t, list)).collect(),
+        lists: lists.values().map(terms).collect(),
         own_lists: own.iter().map(|list| &list.id).collect(),
         chains: own.iter().flat_map(|list| &list.chains).copied().collect(),
         states: EntryState::ALL

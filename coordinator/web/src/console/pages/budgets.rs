@@ -54,6 +54,7 @@ fn scaled(number: &str) -> Amount {
 
 impl BudgetRow {
     pub(super) fn new(t: Text, status: &BudgetStatus) -> Self {
+        // A bound without a unit counts payments.
         let format = |number: &str| match status.unit.as_str() {
             "" => t.count("value.payments", group_digits(number)),
             unit => format!("{} {unit}", group_digits(number)),

@@ -131,10 +131,10 @@ fn credentials(document: &Document) -> Vec<String> {
         .values()
         .flat_map(|person| person.credentials.keys().map(|id| (person.id.as_str(), id.as_str())));
     let machines = document.machines().keys().map(|id| (id.as_str(), MACHINE_CREDENTIAL));
-    let counting =
+    let active =
         people.chain(machines).filter(|(holder, id)| document.credential(holder, id).is_some());
     let defenders = document.active_defenders();
-    counting
+    active
         .chain(defenders.map(|id| (id, MACHINE_CREDENTIAL)))
         .map(|(holder, id)| format!("{holder}/{id}"))
         .collect()
@@ -145,10 +145,12 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let vetoes = run_blocking(move || vetoes(&asking)).await?;
     let t = visit.guest.t;
     let authority = visit.document().authority();
+    let state = visit.calls.freeze_state();
+    let quorums = quorum::open(&visit).await?;
     let page = Page {
         t,
-        state: visit.calls.freeze_state(),
-        lifting: quorum::lifting(&visit).await?,
+        state,
+        lifting: quorums.into_iter().find(|quorum| quorum.collection.proposal().is_none()),
         suspended: visit.me.suspended,
         may_freeze: visit.may_freeze(),
         vetoes,

@@ -31,7 +31,7 @@ pub(super) struct Funds {
     pub(super) balances: Vec<(String, Option<Rounded>)>,
     /// Whether a balance is less than the amount, without the fee.
     pub(super) has_shortfall: bool,
-    /// The time of the last booked block.
+    /// The time of the last block in the books.
     pub(super) time: Time,
     pub(super) silent_since: Option<Time>,
 }
@@ -56,8 +56,8 @@ impl Funds {
             *sum = sum.saturating_add(transfer.amount);
         }
 
-        let booked = sender_balances(visit, wallet, selector).await?;
-        let balance = |asset: &Asset| booked.get(&asset.to_string()).copied();
+        let in_books = sender_balances(visit, wallet, selector).await?;
+        let balance = |asset: &Asset| in_books.get(&asset.to_string()).copied();
         let row = |asset: &Asset| {
             let round = |amount| Rounded::balance(document, (wallet.chain, *asset), amount);
             (display::asset(document, wallet.chain, *asset), balance(asset).map(round))
@@ -93,6 +93,7 @@ async fn sender_balances(
     let mut totals = visit.calls.wallet_totals(Some(wallet.id.to_string())).await?;
     totals.retain(|total| Chain::parse(&total.chain).ok() == Some(wallet.chain));
     let balances = totals.into_iter().map(|total| {
+        // Pooled coins pay from any address unless they are held. Otherwise only the main one pays.
         let excluded = if pools_coins(wallet) { total.held } else { total.at_deposit_addresses };
         (total.asset, total.amount.saturating_sub(excluded))
     });

@@ -35,6 +35,7 @@ const CHANGES: usize = 30;
 #[template(path = "inbox.html")]
 struct Page {
     t: Text,
+    /// The number of items that wait for this approver, including those that are not listed.
     count: usize,
     /// The sums of the listed payments that wait for this approver.
     totals: Vec<String>,

@@ -61,8 +61,7 @@ pub(super) fn rows(
             }
             _ => t.count("value.payments", amount),
         };
-        let percent_used =
-            |left| (0..100).filter(|part| limit.scaled_floor(*part, 100) >= Some(left)).count();
+        let percent_used = |left| 100_usize.saturating_sub(display::percent(left, *limit));
 
         let scope = t.name("scope", scope.as_str());
         let window = display::period(t, meter.window());

@@ -89,12 +89,9 @@ async fn recipients(
 ) -> Result<BTreeSet<(String, String)>, Problem> {
     let chains = BTreeSet::from_iter(sources.iter().map(|source| source.wallet.chain));
     let query = EntryQuery {
-        list: None,
-        chain: None,
         states: vec![EntryState::Active],
-        search: String::new(),
-        after: None,
         limit: SUGGESTIONS,
+        ..EntryQuery::default()
     };
     let book = visit.calls.address_entries(query).await?.entries;
     // An entry with a tag also needs its memo, which a suggestion cannot fill in.

@@ -89,10 +89,7 @@ impl PaymentRow {
             obstacle: transfer.and_then(|transfer| transfer_status::obstacle(t, transfer)),
             transaction: None,
             amount: Rounded::new(if payment.transfers.is_empty() { "" } else { &amount }),
-            received: outgoing
-                .received
-                .as_ref()
-                .map(|received| Rounded::new(&received.amount_text)),
+            received: outgoing.received.map(|received| Rounded::new(&received.amount_text)),
             state: transfer_status::mark(t, payment.state, transfer),
             remarks: remarks(t, payment),
             wallet: outgoing.sender_wallet,

@@ -155,6 +155,7 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
     let t = visit.guest.t;
     let document = visit.document();
     let authority = document.authority();
+    // Version 0 selects the policy in force.
     let info = visit.calls.policy(0)?;
     let proposed = quorums.iter().filter(|quorum| quorum.collection.proposal().is_some());
     Ok(Page {

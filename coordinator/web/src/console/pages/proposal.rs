@@ -120,14 +120,11 @@ async fn addition_view(visit: &Visit, text: &str) -> Result<AdditionView, Proble
 
 fn page(visit: &Visit, quorum: Quorum, text: String, others: usize) -> Result<Page, Problem> {
     let t = visit.guest.t;
+    let proposal = quorum.collection.proposal();
     let mut page = Page {
         t,
         title: String::new(),
-        author: quorum
-            .collection
-            .proposal()
-            .map(|proposal| author(t, proposal))
-            .unwrap_or_default(),
+        author: proposal.map(|proposal| author(t, proposal)).unwrap_or_default(),
         withdraws: false,
         cancels: Vec::new(),
         changes: None,

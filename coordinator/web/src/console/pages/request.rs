@@ -154,10 +154,60 @@ fn next_request(visit: &Visit, waiting: &[Arc<Record>], shown: RequestId) -> Opt
     others.min_by_key(|other| (deadline_ms(other), other.id)).map(|other| other.id)
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// The request is open, and nothing is signed in its current round.
+    Waiting,
+    /// The request of a transfer or retry stays open while the relayer pays it.
+    Paying,
+    Closed,
+}
+
+impl Stage {
+    fn of(
+        record: &Record,
+        is_retry: bool,
+        transfer: Option<&v1::TransferStatus>,
+        waiting: &[Arc<Record>],
+    ) -> Self {
+        match transfer {
+            _ if record.state != State::Announced => Self::Closed,
+            Some(transfer) if !transfer_status::is_unsigned(transfer) => Self::Paying,
+            _ if is_retry && waiting.iter().all(|other| other.id != record.id) => Self::Paying,
+            _ => Self::Waiting,
+        }
+    }
+}
+
+/// The limits, budgets, funds and earlier payments that help to judge a waiting request.
+#[derive(Default)]
+struct Context {
+    limits: Vec<LimitUsage>,
+    budgets: Vec<v1::BudgetStatus>,
+    funds: Option<Funds>,
+    history: Option<RecipientHistory>,
+}
+
+impl Context {
+    async fn load(visit: &Visit, record: &Record, review: &Review) -> Result<Self, v1::Failure> {
+        let used = visit.calls.limits_used(record).await?;
+        let budgets = visit.calls.budgets(Some(record.id)).await?.budgets;
+        let mut context = Self { budgets, ..Self::default() };
+        let Some(payment) = &review.payment else { return Ok(context) };
+
+        context.limits = limit_usage::rows(visit.guest.t, visit.document(), payment, &used);
+        // Beside a retry, "no payment found" would read as evidence that its transfer is unpaid.
+        if review.retry().is_none() {
+            context.funds = Funds::load(visit, &review.selector, payment).await?;
+            context.history = RecipientHistory::load(visit, payment).await?;
+        }
+        Ok(context)
+    }
+}
+
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let t = visit.guest.t;
     let calls = &visit.calls;
-    let document = visit.document();
     let id = RequestId::from_bytes(visit.id()?);
     let record = calls.record(id).await?;
     let mut review = Review::load(&visit, &record).await?;
@@ -168,46 +218,30 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let transfer = transfer.as_ref();
     let transfer_ids = if transfer.is_some() { vec![id] } else { Vec::new() };
     let received = calls.received_amounts(transfer_ids).await?.remove(&id);
-    let is_retry = review.retry().is_some();
 
     let waiting = calls.waiting_requests();
-    let is_open = record.state == State::Announced;
-    // The request of a transfer or retry stays open while the relayer pays it.
-    let is_approved_retry = is_open && is_retry && waiting.iter().all(|other| other.id != id);
-    let is_asked = is_open && visit.is_asked(&record.status);
-    let waits = is_open && !is_approved_retry && transfer.is_none_or(transfer_status::is_unsigned);
-
-    if waits || is_asked {
+    let is_retry = review.retry().is_some();
+    let stage = Stage::of(&record, is_retry, transfer, &waiting);
+    let is_asked = stage != Stage::Closed && visit.is_asked(&record.status);
+    let may_reject = stage == Stage::Waiting || is_asked;
+    if may_reject {
         recipient_warnings::add_to(&visit, slice::from_mut(&mut review)).await;
     }
-    let payment = review.payment.as_ref();
-
-    let used = if waits { calls.limits_used(&record).await? } else { Vec::new() };
-    let budgets = if waits { calls.budgets(Some(id)).await?.budgets } else { Vec::new() };
-    // Beside a retry, "no payment found" would read as evidence that its transfer is unpaid.
-    let (funds, history) = match payment {
-        Some(payment) if waits && !is_retry => (
-            Funds::load(&visit, &review.selector, payment).await?,
-            RecipientHistory::load(&visit, payment).await?,
-        ),
-        _ => (None, None),
+    let Context { limits, budgets, funds, history } = match stage {
+        Stage::Waiting => Context::load(&visit, &record, &review).await?,
+        Stage::Paying | Stage::Closed => Context::default(),
     };
+    let closing = closing_of(&visit, transfer).await?;
 
     let mut why = votes::explain(t, &record, transfer.is_none() && !is_retry, &budgets);
     if !is_asked && votes::is_missing(&record, &visit.me.person) {
         why.push(Fact::new(t.say("request.no_passkey"), "quorate approve"));
     }
+    // A retry ends with its approval. The payment's progress is on the transfer's page.
+    let is_approved_retry = is_retry && (stage == Stage::Paying || record.state == State::Released);
+    let state = if is_approved_retry { State::Approved } else { record.state };
 
-    let is_done = is_approved_retry || (is_retry && record.state == State::Released);
-    let state = if is_done { State::Approved } else { record.state };
-
-    let closing = closing_of(&visit, transfer).await?;
-    let reject = if waits || is_asked {
-        Some(t.say("request.reject"))
-    } else {
-        (is_open && transfer.is_some()).then(|| t.say("request.stop"))
-    };
-
+    let payment = review.payment.as_ref();
     let page = Page {
         t,
         review: &review,
@@ -215,7 +249,8 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         why,
         votes: votes::latest(t, &record),
         inherited_approvers: payment.and_then(|payment| inherited_approvers(t, payment)),
-        progress: transfer.and_then(|transfer| Progress::new(t, document, transfer, &closing)),
+        progress: transfer
+            .and_then(|transfer| Progress::new(t, visit.document(), transfer, &closing)),
         lookup: key_lookup(t, &review, &closing),
         retry_offer: transfer.and_then(|transfer| RetryOffer::new(&visit, transfer, &closing)),
         received: received.map(|received| received.amount_text),
@@ -226,16 +261,18 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         versions: payment.map(|payment| versions::rows(&visit, payment)).unwrap_or_default(),
         conflicts: payment.map(|payment| payment.conflicts_with.as_slice()).unwrap_or_default(),
         // A signed transaction can be paid after its transfer has expired.
-        times: if is_open && !waits { Vec::new() } else { times(t, &record) },
+        times: if stage == Stage::Paying { Vec::new() } else { times(t, &record) },
         budgets: budgets.iter().map(|budget| BudgetRow::new(t, budget)).collect(),
         expiry: Time::at(deadline_ms(&record)),
-        limits: payment
-            .map(|payment| limit_usage::rows(t, document, payment, &used))
-            .unwrap_or_default(),
+        limits,
         funds,
         history,
         may_approve: review.signed_summary.allows_approval && is_asked,
-        reject,
+        reject: match stage {
+            _ if may_reject => Some(t.say("request.reject")),
+            Stage::Paying if transfer.is_some() => Some(t.say("request.stop")),
+            _ => None,
+        },
         next: if is_asked { None } else { next_request(&visit, &waiting, id) },
     };
     visit.show("payments", &review.summary.sentence(t), &page).await

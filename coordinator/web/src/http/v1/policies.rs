@@ -139,6 +139,7 @@ impl PolicyState {
 }
 
 async fn read(call: Call) -> Result<Policy, Problem> {
+    // `/v1/policies/active` has no version, and 0 selects the policy in force.
     let version = call.number(&VERSION)?.unwrap_or(0);
     Ok(call.calls.policy(version)?.into())
 }

@@ -1,9 +1,6 @@
 //! Wallets and the allow-list.
 
-use quorate_core::{
-    hd::{ChildKey, DerivationPath},
-    keys::PublicKeyPackage,
-};
+use quorate_core::{hd::DerivationPath, keys::PublicKeyPackage};
 use quorate_policy::{
     child_range::ChildRange,
     document::{AddressEntry, Document, children::children_of},
@@ -105,10 +102,6 @@ impl From<&ChildRange> for WalletChildren {
     }
 }
 
-fn child_range<'d>(document: &'d Document, wallet: &str) -> Option<&'d ChildRange> {
-    children_of(document, &WalletId::parse(wallet).ok()?)
-}
-
 /// The public side of a wallet's key, once that is active.
 #[derive(Serialize, ToSchema)]
 struct WalletKey {
@@ -124,19 +117,16 @@ struct WalletKey {
     public_package: Hex,
 }
 
-fn child(package: &PublicKeyPackage, path: &[u32]) -> Option<ChildKey> {
-    package.derive(&DerivationPath::new(path).ok()?).ok()
-}
-
 impl Wallet {
     fn new(wire: wire::WalletInfo, document: &Document) -> Self {
-        let (children, suffixed_children) = match child_range(document, &wire.id) {
+        let range = WalletId::parse(&wire.id).ok().and_then(|id| children_of(document, &id));
+        let (children, suffixed_children) = match range {
             Some(range) if range.suffix().is_empty() => (Some(range.into()), None),
             range => (None, range.map(WalletChildren::from)),
         };
 
         let key = PublicKeyPackage::decode(&wire.public_package).ok().and_then(|package| {
-            let own = child(&package, &wire.path)?;
+            let own = package.derive(&DerivationPath::new(wire.path.as_slice()).ok()?).ok()?;
             Some(WalletKey {
                 scheme: wire.scheme,
                 public_key: Hex::of(&own.public_key),
@@ -215,17 +205,14 @@ async fn list(call: Call) -> Result<WalletPage, Problem> {
     Ok(WalletPage { items, next_cursor })
 }
 
-fn find(call: &Call) -> Result<wire::WalletInfo, Problem> {
-    let id = call.text(&WALLET).unwrap_or_default();
-    let found = call.calls.wallets_from(id, 1)?.pop().filter(|wallet| wallet.id == id);
-    found.ok_or_else(|| {
-        let message = "the active policy has no such wallet";
-        refuse(FailureCode::Unknown, message, "list the wallets").field(WALLET.name)
-    })
-}
-
 async fn read(call: Call) -> Result<Wallet, Problem> {
-    let mut wallet = Wallet::new(find(&call)?, call.calls.active_policy()?.document());
+    let id = call.text(&WALLET).unwrap_or_default();
+    let Some(found) = call.calls.wallets_from(id, 1)?.pop().filter(|wallet| wallet.id == id) else {
+        let message = "the active policy has no such wallet";
+        return Err(refuse(FailureCode::Unknown, message, "list the wallets").field(WALLET.name));
+    };
+
+    let mut wallet = Wallet::new(found, call.calls.active_policy()?.document());
     if wallet.children.is_some() || wallet.suffixed_children.is_some() {
         wallet.last_watched_index = call.calls.last_watched_index(&wallet.id).await?;
     }
