@@ -1,4 +1,7 @@
 //! Polls the coordinator for transfers, and checks what it returns.
+//!
+//! A *full poll* lists all open transfers; any other lists those that have changed. An *attempt* is
+//! one transaction for a transfer, and a *round* is its attempts with one nonce or coin.
 
 use std::{
     sync::Arc,
@@ -30,8 +33,10 @@ const WAIT_MS: u32 = 3_000;
 /// The shortest time between polls. The relayer's own reports end a wait, so it would spin.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const POLICY_INTERVAL: Duration = Duration::from_secs(10);
-/// The interval of polls for all open transfers, which repair a missed change or a lost report.
+/// The interval of full polls, which repair a missed change or a lost report.
 const FULL_INTERVAL: Duration = Duration::from_secs(30);
+/// The value of `changed_since_ms` that asks for a full poll.
+const FULL_POLL: u64 = 0;
 /// The most transfers that are held back until the last page of a poll.
 const MAX_DEFERRED: usize = 100_000;
 /// The reason code of a transfer that accepts no more attempts.
@@ -51,8 +56,10 @@ pub(crate) struct TransferUpdate {
     /// Whether it accepts no more attempts for another reason than its expiry.
     pub(crate) is_stopped: bool,
     pub(crate) has_lost_signature: bool,
+    /// Whether a restored coordinator holds it until its initiator submits it again.
     pub(crate) awaits_repetition: bool,
-    pub(crate) ended: Vec<RoundEnd>,
+    /// The evidence that ended each earlier round.
+    pub(crate) round_ends: Vec<RoundEnd>,
     /// Oldest first.
     pub(crate) attempts: Vec<ListedAttempt>,
     pub(crate) report: Option<v1::ChainReport>,
@@ -91,14 +98,14 @@ impl TransferUpdate {
             is_own.then_some(ListedAttempt { attempt, hash })
         });
 
-        let ended = status.round_ends.iter().map(|end| RoundEnd::decode(end).ok());
+        let round_ends = status.round_ends.iter().map(|end| RoundEnd::decode(end).ok());
         let has_reason = |code: &str| status.reasons.iter().any(|reason| reason.code == code);
         Some(Self {
             is_stopped: has_reason(TRANSFER_CLOSED) && !has_reason(Code::Expired.as_str()),
             has_lost_signature: has_reason(SIGNATURE_LOST),
             awaits_repetition: has_reason(AWAITS_REPETITION),
             attempts: attempts.collect(),
-            ended: ended.collect::<Option<_>>()?,
+            round_ends: round_ends.collect::<Option<_>>()?,
             fee_cap: fee_cap(wallet, &payment).min(wallet.max_fee),
             payment: Arc::new(payment),
             state: TransferState::parse(&status.state),
@@ -158,16 +165,16 @@ pub(crate) struct Feed {
     policy_fetched: Instant,
     full_polled: Instant,
     is_failing: bool,
-    /// The transfers without attempts on the earlier pages of a poll for all open ones.
+    /// The transfers without attempts on the earlier pages of a full poll.
     deferred: Vec<TransferUpdate>,
 }
 
 impl Feed {
-    /// Starts with all open transfers. An empty `instance` takes no lease.
-    pub(crate) fn new(id: &str, instance: &str) -> Self {
+    /// Starts with a full poll. With an `instance`, polls compete for the lease of the active one.
+    pub(crate) fn new(id: &str, instance: Option<&str>) -> Self {
         let query = v1::PollTransfersQuery {
             relayer: id.to_owned(),
-            instance: instance.to_owned(),
+            instance: instance.unwrap_or_default().to_owned(),
             wait_ms: WAIT_MS,
             ..Default::default()
         };
@@ -203,15 +210,15 @@ impl Feed {
                             "failed to poll the coordinator; retrying"
                         );
                     }
-                    self.restart();
+                    self.start_full_poll();
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
             }
         }
     }
 
-    fn restart(&mut self) {
-        self.query.changed_since_ms = 0;
+    fn start_full_poll(&mut self) {
+        self.query.changed_since_ms = FULL_POLL;
         self.query.page = Default::default();
         self.deferred.clear();
         self.full_polled = Instant::now();
@@ -222,13 +229,13 @@ impl Feed {
         if is_first_page && self.policy_fetched.elapsed() > POLICY_INTERVAL {
             self.policy_fetched = Instant::now();
             if cluster.refresh_policy().await? {
-                self.restart();
+                self.start_full_poll();
             }
         }
 
         let work = cluster.poll(self.query.clone()).await?;
         if work.standby {
-            self.restart();
+            self.start_full_poll();
             tokio::time::sleep(RETRY_PAUSE).await;
             return Ok(PollResult { updates: Vec::new(), is_standby: true });
         }
@@ -236,14 +243,14 @@ impl Feed {
         if is_first_page {
             self.next_since_ms = work.as_of_ms;
         }
-        let was_full = self.query.changed_since_ms == 0;
+        let was_full = self.query.changed_since_ms == FULL_POLL;
         self.query.page = work.next_page;
         if self.query.page.is_empty() {
-            self.query.changed_since_ms = self.next_since_ms.max(1);
+            self.query.changed_since_ms = self.next_since_ms.max(FULL_POLL + 1);
             if was_full {
                 self.full_polled = Instant::now();
             } else if self.full_polled.elapsed() > FULL_INTERVAL {
-                self.restart();
+                self.start_full_poll();
             }
         }
 

@@ -1,5 +1,9 @@
 //! The relayer's durable record of conflict keys and attempts.
 //!
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! *conflict key*, such as a nonce. An *account* is one sending address, and a *cleanup* is work
+//! that remains for it after a transfer, such as reclaiming rent.
+//!
 //! An attempt is written before it is submitted, and its signed bytes before they are broadcast. A
 //! round keeps its first conflict key, whatever the coordinator later says.
 
@@ -57,8 +61,13 @@ pub(crate) struct StoredRound {
     pub(crate) transfer: Digest,
     pub(crate) round: u8,
     pub(crate) conflict_key: Digest,
-    /// The last report of a closed round. It has no outcome if the round was waived.
-    pub(crate) outcome: Option<v1::ChainReport>,
+    /// The column `outcome`; `None` while the round is open.
+    pub(crate) closing_report: Option<v1::ChainReport>,
+}
+
+/// Returns whether a closing report is that of a round in which nothing was signed.
+pub(crate) fn is_unsigned_round(report: &v1::ChainReport) -> bool {
+    report.outcome.is_empty()
 }
 
 /// The journal. One process can have it open.
@@ -133,16 +142,16 @@ impl Journal {
     /// Closes rounds, and deletes the attempts that no open round needs.
     pub(crate) async fn close(
         &self,
-        outcomes: Vec<v1::ChainReport>,
+        reports: Vec<v1::ChainReport>,
         attempts: Vec<Digest>,
     ) -> Result<(), JournalError> {
         self.0
             .transact(move |tx| {
-                for outcome in outcomes {
+                for report in reports {
                     let update =
                         "UPDATE rounds SET outcome = ?3 WHERE transfer = ?1 AND round = ?2";
-                    let transfer: &[u8] = &outcome.transfer_id;
-                    let values = params![transfer, outcome.round, outcome.encode_to_vec()];
+                    let transfer: &[u8] = &report.transfer_id;
+                    let values = params![transfer, report.round, report.encode_to_vec()];
                     tx.prepare_cached(update)?.execute(values)?;
                 }
                 for id in attempts {
@@ -234,11 +243,9 @@ impl Journal {
                 let mut rounds = Vec::new();
                 for transfer in transfers {
                     for row in select.query_map([transfer], |row| row.try_into())? {
-                        let (round, conflict_key, outcome): (_, _, Option<Vec<u8>>) = row?;
-                        let outcome =
-                            outcome.map(|bytes| v1::ChainReport::decode(bytes.as_slice()));
-                        let outcome = outcome.transpose().map_err(storage)?;
-                        rounds.push(StoredRound { transfer, round, conflict_key, outcome });
+                        let (round, conflict_key, bytes): (_, _, Option<Vec<u8>>) = row?;
+                        let closing_report = bytes.as_deref().map(decode_report).transpose()?;
+                        rounds.push(StoredRound { transfer, round, conflict_key, closing_report });
                     }
                 }
                 Ok(rounds)
@@ -257,6 +264,10 @@ impl Journal {
             })
             .await
     }
+}
+
+fn decode_report(bytes: &[u8]) -> Result<v1::ChainReport, JournalError> {
+    v1::ChainReport::decode(bytes).map_err(storage)
 }
 
 /// Returns whether each round of the attempt is new, or open with the same conflict key.
@@ -281,7 +292,7 @@ fn has_used_key(tx: &Transaction<'_>, attempt: &Attempt) -> Result<bool, Journal
     )?;
     for claim in &attempt.claims {
         for bytes in select.query_map([claim.conflict_key], |row| row.get::<_, Vec<u8>>(0))? {
-            if !v1::ChainReport::decode(bytes?.as_slice()).map_err(storage)?.outcome.is_empty() {
+            if !is_unsigned_round(&decode_report(&bytes?)?) {
                 return Ok(true);
             }
         }

@@ -54,7 +54,7 @@ enum Suspicion {
 
 impl Suspicion {
     fn of(update: &TransferUpdate, round: u8) -> Self {
-        let has_ended = usize::from(round) < update.ended.len();
+        let has_ended = usize::from(round) < update.round_ends.len();
         let is_unpaid =
             report_on(update, round).is_some_and(|report| report.is(ReportOutcome::Unpaid));
         if has_ended || is_unpaid {
@@ -145,7 +145,7 @@ async fn run_observer(
         let cluster = Cluster::open(&config, key, Arc::clone(&metrics)).await?;
         tracing::info!(target: LOG_TARGET, id = config.id, "observer started");
 
-        let mut feed = Feed::new(&config.id, "");
+        let mut feed = Feed::new(&config.id, None);
         let mut candidates = BTreeMap::new();
         loop {
             for update in feed.next(&cluster).await.updates {
@@ -183,8 +183,8 @@ fn track(candidates: &mut BTreeMap<Digest, Vec<Candidate>>, update: &TransferUpd
     }
 
     let mut rounds = Vec::new();
-    for round in 0..=u8::try_from(update.ended.len()).unwrap_or(u8::MAX) {
-        let needs_observation = match update.ended.get(usize::from(round)) {
+    for round in 0..=u8::try_from(update.round_ends.len()).unwrap_or(u8::MAX) {
+        let needs_observation = match update.round_ends.get(usize::from(round)) {
             None | Some(RoundEnd::Retry(_)) => true,
             // The policy's observers may have changed since, which keeps the transfer from closing.
             Some(RoundEnd::Observed(_)) => update.state == Some(TransferState::Unknown),
@@ -341,7 +341,7 @@ mod tests {
             is_stopped: true,
             has_lost_signature: false,
             awaits_repetition: false,
-            ended: vec![retry.clone()],
+            round_ends: vec![retry.clone()],
             attempts: vec![listed(Vec::new(), 1), listed(vec![retry], 2)],
             report: None,
         }

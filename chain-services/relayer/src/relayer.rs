@@ -169,7 +169,7 @@ impl Relayer {
         mut wanted_quotes: mpsc::Receiver<(String, Asset)>,
     ) -> RunError {
         let mut workers = Workers::new();
-        let mut feed = Feed::new(&self.cluster.id, self.journal.instance());
+        let mut feed = Feed::new(&self.cluster.id, Some(self.journal.instance()));
         let mut pruned: Option<Instant> = None;
 
         loop {
@@ -198,10 +198,10 @@ impl Relayer {
             let policy = self.cluster.policy();
             let own = relayers(&policy).filter(|relayer| relayer.id.as_str() == self.cluster.id);
             for wallet in own.flat_map(|relayer| &relayer.wallets) {
-                self.deliver(wallet.to_string(), None, &mut workers);
+                self.ensure_worker(wallet.to_string(), &mut workers);
             }
             for update in page.updates {
-                self.deliver(update.account(), Some(update), &mut workers);
+                self.deliver(update, &mut workers);
             }
 
             if pruned.is_none_or(|at| at.elapsed() > PRUNE_INTERVAL) {
@@ -217,24 +217,22 @@ impl Relayer {
     async fn resume(self: &Arc<Self>, workers: &mut Workers) -> Result<(), JournalError> {
         self.journal.prune(now_ms()).await?;
         for account in self.journal.accounts(now_ms()).await? {
-            self.deliver(account, None, workers);
+            self.ensure_worker(account, workers);
         }
         Ok(())
     }
 
-    /// Starts an account's worker if it has none, and hands it an update.
-    fn deliver(
-        self: &Arc<Self>,
-        account: String,
-        update: Option<TransferUpdate>,
-        workers: &mut Workers,
-    ) {
+    fn ensure_worker(self: &Arc<Self>, account: String, workers: &mut Workers) {
+        self.inbox(&mut self.inboxes.lock(), account, workers);
+    }
+
+    /// Hands an update to the worker of its account.
+    fn deliver(self: &Arc<Self>, update: TransferUpdate, workers: &mut Workers) {
+        let account = update.account();
         let mut inboxes = self.inboxes.lock();
         let inbox = self.inbox(&mut inboxes, account, workers);
-        if let Some(update) = update {
-            inbox.updates.insert(update.transfer.digest(), update);
-            inbox.filled.notify_one();
-        }
+        inbox.updates.insert(update.transfer.digest(), update);
+        inbox.filled.notify_one();
     }
 
     /// Asks an account's worker for a quote, unless too many are waiting for one.

@@ -18,7 +18,7 @@ mod targets;
 use std::{sync::Arc, time::Duration};
 
 use quorate_chain_common::initiator::Initiator;
-use quorate_client::Client;
+use quorate_client::{Client, delays::Delays};
 use quorate_policy::document::Document;
 
 pub use self::{
@@ -60,7 +60,10 @@ impl Sweeper {
     pub async fn run_pass(&self, client: Client, policy: Document) -> Result<Summary, SweepError> {
         check_names(&policy, &self.wallets, [&self.thresholds, &self.ceilings])?;
         let swept_wallets = self.thresholds.select_wallets(&policy, &self.wallets)?;
-        let lifetime = Lifetime::new(&client, self.valid_for).await?;
+        let lifetime = match self.valid_for {
+            Some(stated) => Lifetime::Stated(stated),
+            None => Lifetime::Default(Delays::fetch(&client).await?),
+        };
         let pass = Arc::new(Pass {
             client,
             policy,

@@ -1,8 +1,8 @@
 //! The risk gate's HTTP server.
 //!
-//! Only the request id is taken from a question. The request is fetched and decoded here, so the
-//! answer to a request does not depend on the rest of a caller's text. Nodes rebuild the question,
-//! so a signature over any other text is useless.
+//! A *question* is the text by which the gate is asked about one request. Only the request id is
+//! taken from it. The request is fetched and decoded here, so the answer does not depend on the
+//! rest of the text. Nodes rebuild the question, so a signature over any other text is useless.
 
 pub(super) mod question;
 mod tracker;

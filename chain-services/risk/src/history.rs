@@ -1,4 +1,5 @@
-//! The requests that the rules compare a payment with.
+//! The requests that the rules compare a payment with. A request is *released* once it is signed,
+//! and a wallet's *baseline* is the statistics of its released payments.
 
 use std::{collections::BTreeMap, sync::Arc};
 

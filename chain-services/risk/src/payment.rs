@@ -83,6 +83,7 @@ impl Decoder {
     /// Returns whether this is still the active policy, with the key of every wallet.
     pub(super) async fn is_current(&self, client: &Client) -> Result<bool, Error> {
         let known_keys = self.keys.values().filter(|wallet| wallet.key.is_some()).count();
+        // Version 0 asks for the active one.
         let hash = PolicyHash::of(&client.policy(0).await?.document);
         Ok(hash == self.hash && known_keys == self.policy.wallets().len())
     }

@@ -25,7 +25,7 @@ mod revocation;
 mod watcher;
 
 pub use crate::{
-    reserves::api::*,
+    reserves::*,
     revocation::Revoke,
     watcher::{OpenIncident, watch},
 };

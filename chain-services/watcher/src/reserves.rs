@@ -14,14 +14,11 @@ use quorate_chain_access::{
 };
 use quorate_policy::chain::{Address, Asset, Chain};
 
-pub(crate) mod api {
-    pub use super::{
-        format::{RESERVES_STATEMENT, ReserveProof, check_challenge},
-        is_provable,
-        prove::{FundedAddresses, PendingSignature, ProofOutcome},
-        verify::{ChainReserves, ReserveReport},
-    };
-}
+pub use self::{
+    format::{RESERVES_STATEMENT, ReserveProof, check_challenge},
+    prove::{FundedAddresses, PendingSignature, ProofOutcome},
+    verify::{ChainReserves, ReserveReport},
+};
 
 /// A chain family whose reserves can be proved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! The watcher: follows the wallets on their chains, and reports deposits and unsigned outflows.
 //!
-//! It holds a guardian key, so it can alert and freeze but never pay.
+//! It holds a guardian key, so it can alert and freeze but never pay. The *journal* is its
+//! database.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -181,8 +182,9 @@ fn open_log(
     Recorder::open(&start, Box::new(now_ms)).map_err(config_error)
 }
 
-/// Requires a choice for a journal from before the books, because neither default is safe. On
-/// Bitcoin, the scans for old coins have shown the addresses already.
+/// Requires `books.rotation` to be set for a journal that is older than the books. The *rotation*
+/// reads every balance, and so shows all addresses to the endpoints; without it, some deposits are
+/// missed. On Bitcoin, the scans for old coins have shown the addresses already.
 async fn check_rotation(
     settings: &WatchSettings,
     chains: &Chains,

@@ -9,7 +9,7 @@ use quorate_client::Error;
 use quorate_proto::v1::{self, Quote, RelayerReportAdditions};
 use tokio::sync::Notify;
 
-use super::worker::{take_received, take_unpaid};
+use super::worker::move_stored_detail;
 
 const LOG_TARGET: &str = "quorate_relayer::reports";
 
@@ -100,12 +100,12 @@ impl ReportQueue {
                 return Ok(());
             }
 
-            // A queued report carries the amount received, or the unpaid round's nonce or coin, in
-            // its `detail`. They are sent in lists of their own.
+            // `transfers` stays as it was queued, so that `remove_sent` recognises its reports.
             let mut entries = transfers.clone();
-            let received = entries.iter_mut().filter_map(take_received).collect();
-            let unpaid = entries.iter_mut().filter_map(take_unpaid).collect();
-            let additions = RelayerReportAdditions { quotes, received, unpaid };
+            let mut additions = RelayerReportAdditions { quotes, ..Default::default() };
+            for entry in &mut entries {
+                move_stored_detail(entry, &mut additions);
+            }
             match cluster.report(entries, balances.clone(), &additions).await {
                 Ok(()) => {}
                 Err(error @ Error::Retry(_)) => return Err(error),

@@ -26,9 +26,9 @@ use quorate_policy::{
 
 const LOG_TARGET: &str = "quorate_relayer::top_up";
 
-/// The most paid or outpriced top-ups for one transfer. More than one is needed only if fees rise,
-/// or if the chain charges a fee that the relayer does not know.
-const MAX_PAID: usize = 4;
+/// The most [used](EndedTopUp::Used) top-ups for one transfer. More than one is needed only if fees
+/// rise, or if the chain charges a fee that the relayer does not know.
+const MAX_USED: usize = 4;
 /// The most top-ups for one transfer, including those that ended unpaid.
 const MAX_TOP_UPS: u8 = 16;
 /// The pauses after top-ups that ended unpaid.
@@ -52,11 +52,11 @@ pub(crate) enum TopUp {
 
 /// A top-up that is no longer waited for.
 #[derive(Clone, Copy)]
-struct EndedTopUp {
-    /// Whether it was paid, was outpriced or lost its nonce. The next top-up then follows at once,
-    /// and this one counts towards [`MAX_PAID`].
-    has_no_pause: bool,
-    ended_ms: u64,
+enum EndedTopUp {
+    /// It was paid, was outpriced or lost its nonce. The next one follows at once.
+    Used,
+    /// It ended unpaid for another reason, such as a denial. The next one follows after a pause.
+    Failed { ended_ms: u64 },
 }
 
 impl GasStation {
@@ -104,10 +104,11 @@ impl GasStation {
             // A final block shows that its nonce is used, although the coordinator has not ended it.
             let is_displaced = status.state == TransferState::Unknown && has_lost_nonce(&status);
             if is_displaced || is_over(status.state, &status.transaction_hash) {
-                let has_no_pause = status.state == TransferState::Final
+                let is_used = status.state == TransferState::Final
                     || is_outpriced(&status)
                     || has_lost_nonce(&status);
-                ended.push(EndedTopUp { has_no_pause, ended_ms: status.updated_ms });
+                let failed = EndedTopUp::Failed { ended_ms: status.updated_ms };
+                ended.push(if is_used { EndedTopUp::Used } else { failed });
                 last_detail = status.detail;
                 continue;
             }
@@ -225,18 +226,15 @@ fn is_over(state: TransferState, transaction_hash: &str) -> bool {
 /// Returns whether another top-up may follow these. A limit that denies a top-up has quota again
 /// later, so unpaid ones are spread out.
 fn is_due(earlier: &[EndedTopUp], now_ms: u64) -> bool {
-    let paid = earlier.iter().filter(|top_up| top_up.has_no_pause).count();
-    if paid >= MAX_PAID {
+    let used = earlier.iter().filter(|top_up| matches!(top_up, EndedTopUp::Used)).count();
+    if used >= MAX_USED {
         return false;
     }
-    let Some((last, before)) = earlier.split_last() else { return true };
-    if last.has_no_pause {
-        return true;
-    }
+    let Some(EndedTopUp::Failed { ended_ms }) = earlier.last() else { return true };
 
-    let earlier_pauses = before.iter().filter(|top_up| !top_up.has_no_pause).count();
-    let pause = UNPAID_BACKOFF.nth(u32::try_from(earlier_pauses).unwrap_or(u32::MAX));
-    now_ms >= last.ended_ms.saturating_add(to_ms(pause))
+    let failures_before_last = earlier.len().saturating_sub(used).saturating_sub(1);
+    let pause = UNPAID_BACKOFF.nth(u32::try_from(failures_before_last).unwrap_or(u32::MAX));
+    now_ms >= ended_ms.saturating_add(to_ms(pause))
 }
 
 #[cfg(test)]
@@ -251,8 +249,8 @@ mod tests {
 
     #[test]
     fn denied_top_ups_are_spread_out_and_paid_ones_are_bounded() {
-        let paid = EndedTopUp { has_no_pause: true, ended_ms: 0 };
-        let denied = EndedTopUp { has_no_pause: false, ended_ms: 0 };
+        let paid = EndedTopUp::Used;
+        let denied = EndedTopUp::Failed { ended_ms: 0 };
 
         assert!(is_due(&[], 0) && is_due(&[paid; 3], 0) && !is_due(&[paid; 4], u64::MAX));
         assert!(!is_due(&[denied], 59_999) && is_due(&[denied], 60_000));

@@ -43,13 +43,11 @@ use quorate_policy::{document::relayer::relayer_of, wallet_selector::wallet_id};
 use tokio::{sync::Notify, task::JoinSet, time::sleep};
 
 use self::{
-    admission::Admission, broadcast::LastBroadcast, consolidation::Consolidation, funding::Funding,
-    schedule::PollSchedule, state::AccountState, tasks::TaskResult, throttle::Throttle,
+    admission::PermitState, broadcast::LastBroadcast, consolidation::Consolidation,
+    funding::Funding, schedule::PollSchedule, state::AccountState, tasks::TaskResult,
+    throttle::Throttle,
 };
-pub(crate) use self::{
-    report::{take_received, take_unpaid},
-    transfer::record_of,
-};
+pub(crate) use self::{report::move_stored_detail, transfer::record_of};
 use quorate_chain_access::{
     configured::OpenAccount,
     driver::{Blocked, Digest, Job, Progress},
@@ -84,7 +82,7 @@ struct Worker {
     tasks: JoinSet<TaskResult>,
     schedule: PollSchedule,
     /// A deposit address's permit to start rounds. Each chain has a limited number.
-    admission: Admission,
+    permit: PermitState,
     funding: Funding,
     consolidation: Consolidation,
     broadcasts: HashMap<Digest, LastBroadcast>,
@@ -178,7 +176,7 @@ impl Worker {
             throttle: Throttle::default(),
             tasks: JoinSet::new(),
             schedule,
-            admission: Admission::None,
+            permit: PermitState::None,
             funding: Funding::default(),
             consolidation: Consolidation::default(),
             broadcasts: HashMap::new(),
@@ -208,7 +206,7 @@ impl Worker {
         let jobs = self.state.jobs(now_ms());
         self.request_commitments(&jobs);
         let stalled_at = self.stalled_at(&jobs).await;
-        self.report(jobs, stalled_at);
+        self.report_jobs(jobs, stalled_at);
         self.state.forget_idle(now_ms());
 
         if self.is_main_address() && self.balance_timer.fire(self.poll_intervals(BALANCE_INTERVALS))

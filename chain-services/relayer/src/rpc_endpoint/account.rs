@@ -1,5 +1,8 @@
 //! Sends the transactions of one account, one at a time, so that its nonces have no gaps.
 //!
+//! A *call* is one `eth_sendTransaction`, and its *effect* is the recipient, value and data. Calls
+//! with one effect are *equal*. A call's *submission* is the journal's record of its nonce.
+//!
 //! A call keeps its nonce until another transaction has taken it, so that all transactions of one
 //! call exclude each other. A transaction is first broadcast only while its caller waits.
 
@@ -18,7 +21,7 @@ use super::{
     calls::{CallHandle, Calls, REPEAT},
     journal::{CallKey, Submission},
     protocol::{CallError, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
-    signing::{CallDigest, DERIVED_KEYS, Signer, call_digest},
+    signing::{DERIVED_KEYS, Signer, call_digest},
     transaction::{SignedTransaction, TransactionCall},
     upstream::Upstream,
 };
@@ -38,7 +41,7 @@ struct Broadcast {
     sent_at: Instant,
 }
 
-/// A call that has its turn: no other one chooses a nonce of the account until it ends.
+/// A call that has the account's lock: no other one chooses a nonce until it ends.
 struct ActiveCall<'a> {
     upstream: &'a Upstream,
     signer: &'a Signer,
@@ -105,7 +108,8 @@ impl Account {
         call: &TransactionCall,
     ) -> Result<(B256, CallHandle), CallError> {
         let key = CallKey { effect: call.effect.digest(), nonce: call.nonce };
-        let handle = self.calls.join(key, signer.lifetime, self.turn(upstream, None)).await?;
+        let lock_account = self.lock_at_nonce(upstream, None);
+        let handle = self.calls.join(key, signer.lifetime, lock_account).await?;
         let _exclusive = handle.exclusive().await;
         if let Some(hash) = handle.hash() {
             return handle.claim(hash, call.nonce);
@@ -114,9 +118,9 @@ impl Account {
             return Err(error);
         }
 
-        let (mut recent, next) = self.turn(upstream, call.nonce).await?;
+        let (mut recent, next) = self.lock_at_nonce(upstream, call.nonce).await?;
         let active = ActiveCall { upstream, signer, call, handle: &handle, next };
-        let sent = match active.resume().await? {
+        let sent = match active.find_earlier_transaction().await? {
             Some(sent) => sent,
             None => SentTransaction::Accepted(self.sign_and_broadcast(&active).await?),
         };
@@ -146,7 +150,7 @@ impl Account {
 
     /// Waits until the account is free and every nonce below `wanted` is used. Returns the lock and
     /// the next nonce.
-    async fn turn(
+    async fn lock_at_nonce(
         &self,
         upstream: &Upstream,
         wanted: Option<u64>,
@@ -218,7 +222,8 @@ impl Account {
         // Tools estimate gas and fees again when they repeat a call, so these identify only the
         // replacement of a transaction that is already broadcast.
         let replacement: &[u8] = if nonce < next { &raw } else { &[] };
-        let digest = send_digest(&self.wallet, effect, nonce, replacement);
+        let fields = [effect.as_slice(), &nonce.to_be_bytes(), replacement];
+        let digest = call_digest(&self.wallet, "send", &fields);
         let reserve = |request| {
             let created = Instant::now();
             *self.reservation.lock() = Some(Reservation { nonce, effect, request, created });
@@ -301,15 +306,10 @@ impl Account {
     }
 }
 
-/// `replacement` is the unsigned transaction if it replaces a pending one, and otherwise empty.
-fn send_digest(wallet: &Wallet, effect: B256, nonce: u64, replacement: &[u8]) -> CallDigest {
-    call_digest(wallet, "send", &[effect.as_slice(), &nonce.to_be_bytes(), replacement])
-}
-
 impl ActiveCall<'_> {
-    /// Returns the transaction that an equal call has caused. Returns `None` only if there was no
-    /// such call, or if it had the nonce that this one will use.
-    async fn resume(&self) -> Result<Option<SentTransaction>, CallError> {
+    /// Returns the transaction of an equal call, and broadcasts it again if the journal has it.
+    /// `None` means that signing cannot pay twice: there was no such call, or it had this nonce.
+    async fn find_earlier_transaction(&self) -> Result<Option<SentTransaction>, CallError> {
         let Self { upstream, call, handle, next, .. } = *self;
         let wanted = call.nonce.unwrap_or(next);
         let Some(earlier) = handle.submission().or_else(|| handle.take_over(wanted)) else {

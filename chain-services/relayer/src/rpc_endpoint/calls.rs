@@ -55,7 +55,7 @@ struct CallTable {
     changed: BTreeSet<i64>,
 }
 
-/// The state that equal calls share.
+/// The state that equal calls share. Its three `Arc`s count callers: see [`count_holders`].
 struct CallRecord {
     key: CallKey,
     /// The other keys under which callers have shared this call. They lapse when all callers leave
@@ -66,7 +66,7 @@ struct CallRecord {
     arrivals: Arc<()>,
     /// Each caller has a reference, and one at a time has the lock.
     callers: Arc<AsyncMutex<()>>,
-    /// Each caller that has yet to claim the hash has a reference.
+    /// Each caller that has yet to [claim](CallHandle::claim) the hash has a reference.
     claimants: Arc<()>,
     last_used: Instant,
     submission: Option<Submission>,
@@ -78,6 +78,11 @@ struct CallRecord {
     responses: usize,
     /// The error message for all callers of a call whose nonce another transaction has used.
     rejection: Option<String>,
+}
+
+/// Returns the number of callers that hold a reference to a field of a [`CallRecord`].
+fn count_holders<T>(field: &Arc<T>) -> usize {
+    Arc::strong_count(field).saturating_sub(1)
 }
 
 impl CallRecord {
@@ -98,7 +103,7 @@ impl CallRecord {
     }
 
     fn is_abandoned(&self) -> bool {
-        Arc::strong_count(&self.callers) == 1
+        count_holders(&self.callers) == 0
     }
 
     const fn is_answered(&self) -> bool {
@@ -174,7 +179,7 @@ impl CallTable {
                 self.changed.insert(*id);
                 return false;
             }
-            let is_awaited = record.is_answered() && Arc::strong_count(&record.arrivals) > 1;
+            let is_awaited = record.is_answered() && count_holders(&record.arrivals) > 0;
             is_awaited || !record.is_abandoned() || record.submission.is_some()
         });
     }
@@ -215,13 +220,13 @@ impl Calls {
     /// Joins an equal call whose answer nobody had received on arrival, or starts a new one.
     /// `lifetime` is that of requests.
     ///
-    /// `turn` gives the account's lock and next nonce. It is awaited only to tell the repetition of a
-    /// lost call with another nonce from a replacement. The lock is held until the caller has joined.
+    /// `lock_account` gives the account's lock, which is held while joining, and its next nonce. It
+    /// is awaited only to tell the repetition of a lost call with another nonce from a replacement.
     pub(super) async fn join<Guard>(
         self: &Arc<Self>,
         key: CallKey,
         lifetime: Duration,
-        turn: impl Future<Output = Result<(Guard, u64), CallError>>,
+        lock_account: impl Future<Output = Result<(Guard, u64), CallError>>,
     ) -> Result<CallHandle, CallError> {
         let unanswered_on_arrival: BTreeMap<i64, Arc<()>> = {
             let mut table = self.table.lock();
@@ -241,7 +246,7 @@ impl Calls {
             equal.map(|(id, record)| (*id, Arc::clone(&record.arrivals))).collect()
         };
 
-        let (_guard, next_nonce) = turn.await?;
+        let (_guard, next_nonce) = lock_account.await?;
         let mut table = self.table.lock();
         let identical = table.records.iter().find(|(id, record)| {
             record.matches(key)
@@ -421,7 +426,7 @@ impl CallHandle {
     ) -> Result<(B256, Self), CallError> {
         drop(self.claimant.take());
         self.has_claim = self.with_record(|record| {
-            let is_last_claimant = Arc::strong_count(&record.claimants) == 1;
+            let is_last_claimant = count_holders(&record.claimants) == 0;
             let is_taken = record.is_claimed || record.responses > 0;
             if is_taken || (nonce.is_none() && !is_last_claimant) {
                 return false;

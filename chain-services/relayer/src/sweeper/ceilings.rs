@@ -32,9 +32,9 @@ const KEPT_QUARTERS: u64 = 3;
 const LIFETIME: Duration = Duration::from_secs(6 * 60 * 60);
 const HOUR_MS: u64 = 3_600_000;
 
-/// Returns the amount to move from a balance, of which open transfers will pay `owed`.
-fn excess(balance: Amount, owed: Amount, ceiling: Amount) -> Option<Amount> {
-    let free = balance.saturating_sub(owed);
+/// Returns the amount to move from a balance, of which open transfers will pay `outgoing`.
+fn excess(balance: Amount, outgoing: Amount, ceiling: Amount) -> Option<Amount> {
+    let free = balance.saturating_sub(outgoing);
     if free <= ceiling {
         return None;
     }
@@ -52,28 +52,28 @@ impl Pass {
         let asset = target.asset;
         let vault = self.vault_of(target)?;
 
-        // These come before the balance, so that a payment in between is never left out of both.
-        let mut owed = Amount::ZERO;
+        // Open transfers are read before the balance, so that no payment is left out of both.
+        let mut outgoing = Amount::ZERO;
         for status in list_all(&self.client, wallet, "open").await? {
             if is_open(&status) && status.wallet == wallet && status.asset == asset.to_string() {
-                owed = owed
-                    .saturating_add(Amount::parse(&status.amount).map_err(SweepError::invalid)?);
+                let amount = Amount::parse(&status.amount).map_err(SweepError::invalid)?;
+                outgoing = outgoing.saturating_add(amount);
             }
         }
         let quote = self.quote(wallet, asset).await?;
-        let Some(excess) = excess(quote.balance, owed, target.threshold) else { return Ok(()) };
+        let Some(excess) = excess(quote.balance, outgoing, target.threshold) else { return Ok(()) };
 
         // It has the default fee cap, because withdrawals queue behind it if it cannot be mined.
         let fee_cap = default_fee_cap(&target.wallet);
-        let amount = excess.min(quote.spendable(asset, fee_cap).saturating_sub(owed));
+        let amount = excess.min(quote.spendable(asset, fee_cap).saturating_sub(outgoing));
         if asset == Asset::Native && amount <= fee_cap {
             return Ok(());
         }
 
         // Two sweepers that see one balance make one move. A later, equal balance has another hour.
         let now_ms = wall_ms().map_err(SweepError::Clock)?;
-        let seen = format!("ceiling/{}/{}", quote.balance, now_ms / HOUR_MS);
-        let base = base_key(wallet, &asset.to_string(), &seen, now_ms);
+        let version = format!("ceiling/{}/{}", quote.balance, now_ms / HOUR_MS);
+        let base = base_key(wallet, &asset.to_string(), &version, now_ms);
         let key = match next_key(&self.client, &self.initiator.id, &base, now_ms).await? {
             NextKey::Unused(key) => key,
             NextKey::Skip(reason) => {
@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn a_move_leaves_three_quarters_of_the_ceiling_and_what_open_transfers_need() {
-        let moved = |balance: u64, owed: u64| excess(balance.into(), owed.into(), 100_u64.into());
+        let moved =
+            |balance: u64, outgoing: u64| excess(balance.into(), outgoing.into(), 100_u64.into());
 
         assert_eq!(moved(100, 0), None);
         assert_eq!(moved(101, 0), Some(26_u64.into()));

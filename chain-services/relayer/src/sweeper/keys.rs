@@ -22,11 +22,11 @@ pub(super) enum NextKey {
     Skip(SkipReason),
 }
 
-/// Returns today's base for an asset. `rows` has the id of each swept address's latest row. Later
-/// releases must derive the same, or an upgrade repeats the day's sweeps.
-pub(super) fn base_key(account: &str, asset: &str, rows: &str, now_ms: u64) -> String {
+/// Returns today's base for an asset. `version` identifies the balance, as its latest row does.
+/// Later releases must derive the same, or an upgrade repeats the day's sweeps.
+pub(super) fn base_key(account: &str, asset: &str, version: &str, now_ms: u64) -> String {
     let day = (now_ms / DAY_MS).to_string();
-    derived_key("sweep", &[account, asset, rows, &day])
+    derived_key("sweep", &[account, asset, version, &day])
 }
 
 /// Returns the first unused key with this base, or the reason against another sweep.

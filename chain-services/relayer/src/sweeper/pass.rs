@@ -52,15 +52,6 @@ pub(super) enum Lifetime {
     Default(Delays),
 }
 
-impl Lifetime {
-    pub(super) async fn new(client: &Client, stated: Option<Duration>) -> Result<Self, Error> {
-        match stated {
-            Some(lifetime) => Ok(Self::Stated(lifetime)),
-            None => Ok(Self::Default(Delays::fetch(client).await?)),
-        }
-    }
-}
-
 /// The state of a pass in one wallet.
 struct WalletProgress {
     spending: UnbookedSpending,

@@ -1,4 +1,4 @@
-//! Reads the transfers of a wallet that its books do not show yet.
+//! Reads the transfers of a wallet that its books do not show yet, which are *unbooked*.
 //!
 //! An address is swept only if the books show all that it has spent. Otherwise they overstate its
 //! balance, and a sweep could take a newer deposit, which the watcher has yet to check against the

@@ -211,7 +211,7 @@ pub(super) fn check_names(
     let purposes: Vec<Purpose> = given.map(|thresholds| thresholds.purpose).collect();
     let Some(&purpose) = purposes.first() else { return Ok(()) };
 
-    let is_usable = |wallet: &Wallet| purposes.iter().any(|any| any.applies_to(policy, wallet));
+    let is_usable = |wallet: &Wallet| purposes.iter().any(|given| given.applies_to(policy, wallet));
     for name in names {
         let wallet = policy.wallets().values().find(|wallet| wallet.id.as_str() == name);
         if !wallet.is_some_and(is_usable) {

@@ -62,7 +62,7 @@ struct TrackerState {
     /// The newest submission time that a complete listing has returned.
     listed_until_ms: u64,
     pruned_ms: u64,
-    /// The reason of each `ask`, and `None` for each `go`.
+    /// The reason to ask for approvals, or `None` for a request that no rule flags.
     answers: BTreeMap<RequestId, Option<String>>,
     answer_order: VecDeque<RequestId>,
 }
@@ -257,7 +257,7 @@ impl Tracker {
         Ok(())
     }
 
-    /// Returns the next open requests to poll. Each gets its turn before any gets another.
+    /// Returns the next open requests to poll. None is polled twice before all are polled once.
     fn next_polls(&self) -> Vec<RequestId> {
         let mut state = self.state.lock();
         if state.unpolled.is_empty() {

@@ -1,5 +1,7 @@
 //! Reports the allowances of each EVM wallet to the coordinator, revokes those that console users
-//! ask for, and checks that no main address runs delegated code.
+//! ask for, and checks that no main address is *delegated*: has code, which can move its coins.
+//!
+//! A *search* finds the candidates for allowances in the logs of each endpoint's blocks.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -334,6 +336,7 @@ impl Task for Reporter {
             }
         }
 
+        // An endpoint's result is `false` while its search has blocks left.
         let is_unfinished = results.contains(&Ok(false));
         Ok(if is_unfinished { Wait::None } else { Wait::For(watcher.settings.allowance_interval) })
     }

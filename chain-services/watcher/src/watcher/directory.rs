@@ -164,8 +164,9 @@ impl AddressRange {
         let key_id = self.wallet.key_id;
         let is_change = self.kind == RangeKind::Change;
         let lookahead = if is_change { CHANGE_LOOKAHEAD } else { watcher.settings.lookahead };
-        let open =
-            move |tx: &Tx<'_>| addresses::range(tx, chain, &name, key_id, is_change, lookahead);
+        let open = move |tx: &Tx<'_>| {
+            addresses::open_range(tx, chain, &name, key_id, is_change, lookahead)
+        };
         let StoredRange { id, derived, used } = database.transact(open).await?;
 
         let wanted = self.wanted(used, lookahead);
@@ -197,7 +198,7 @@ impl AddressRange {
             // Only a new policy can add further addresses, and those may have been paid already.
             database.transact(move |tx| addresses::require_scan(tx, id)).await?;
         } else if derived < wanted {
-            database.transact(move |tx| addresses::complete(tx, id, used)).await?;
+            database.transact(move |tx| addresses::require_no_scan(tx, id, used)).await?;
         }
 
         if matches!(self.kind, RangeKind::Deposit(_)) {
@@ -223,7 +224,7 @@ async fn with_pinned_keys(
         for wallet in &mut wallets {
             let Some(key) = &wallet.key else { continue };
             let identity = [key.bytes().as_slice(), key.chain_code(), &wallet.key_id].concat();
-            if !addresses::has_pinned_key(tx, &wallet.id, &identity, rekeyed.contains(&wallet.id))? {
+            if !addresses::pin_key(tx, &wallet.id, &identity, rekeyed.contains(&wallet.id))? {
                 tracing::error!(
                     target: LOG_TARGET,
                     wallet = wallet.id,
@@ -246,7 +247,7 @@ pub(super) struct Refresher {
     change_bounds: ChangeBounds,
     /// The addresses on the active block lists.
     blocked: Arc<HashSet<Address>>,
-    /// The time at which they were fetched, which is the last part of a complete fetch.
+    /// The time of their fetch. That comes last, so `None` means that no fetch has been complete.
     blocked_at: Option<Instant>,
 }
 
@@ -350,7 +351,7 @@ impl Refresher {
                     Arc::new(addresses::load(tx, chain, &ignored)?)
                 }
             };
-            let tokens = addresses::tokens(tx, chain, &known_tokens(&policy, chain))?;
+            let tokens = addresses::add_tokens(tx, chain, &known_tokens(&policy, chain))?;
             let last_scan = addresses::last_scan(tx, chain)?;
             Ok(Directory { chain, quorum, accounts, tokens, last_scan, policy, blocked })
         };
@@ -377,7 +378,7 @@ impl Task for Refresher {
         }
         fetched?;
 
-        let is_watched = |wallet: &&Wallet| {
+        let is_watched = |wallet: &Wallet| {
             wallet.key.is_some()
                 && Chain::parse(&wallet.chain).is_ok_and(|chain| self.quorums.contains_key(&chain))
         };

@@ -1,4 +1,5 @@
-//! The watcher's events: entries of its audit log, which sinks deliver.
+//! The watcher's events: entries of its audit log, which sinks deliver. A *movement* is a deposit
+//! or an outflow, and the *directory* has the watched addresses of its chain.
 
 use quorate_audit::{AuditEntry, Kind};
 use quorate_chain_access::{

@@ -129,6 +129,7 @@ pub(super) async fn for_endpoints(
 
     let mut followers = Vec::new();
     for (id, (settings, endpoint)) in ids.into_iter().zip(configured) {
+        // Until its first block, an endpoint counts as caught up at the start.
         metrics.note_block(settings.chain, endpoint.name(), 0, true);
         followers.push(Follower {
             id,
@@ -184,11 +185,8 @@ impl Follower {
     /// Returns the task that a Bitcoin endpoint needs beside its follower.
     pub(super) fn coin_scanner(&self) -> Option<CoinScanner> {
         let Reader::Bitcoin(tracker) = &self.reader else { return None };
-        Some(CoinScanner::new(
-            tracker.clone(),
-            self.settings.chain,
-            self.endpoint.name().to_owned(),
-        ))
+        let name = self.endpoint.name().to_owned();
+        Some(CoinScanner::new(tracker.clone(), self.settings.chain, name))
     }
 
     pub(super) fn monitored(&self) -> MonitoredFollower {
@@ -237,7 +235,7 @@ impl Follower {
         let height = head.height;
         let start = self.settings.start_block.unwrap_or(height);
         let position = watcher.database.transact(move |tx| {
-            Ok((followers::cursor(tx, id, start)?, blocks::hash_at(tx, id, height)?))
+            Ok((followers::open_cursor(tx, id, start)?, blocks::hash_at(tx, id, height)?))
         });
         let (cursor, stored_head_hash) = position.await?;
         if let Some(earlier) = self.last_head.take() {

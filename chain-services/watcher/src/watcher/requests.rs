@@ -2,7 +2,8 @@
 //! content is checked against their ids here, and the nodes' logs decide afterwards.
 //!
 //! A request and an outflow find each other by a *fingerprint*, a hash of the transaction. The
-//! journal has an index of the requests' fingerprints, which each *pass* brings up to date.
+//! journal has an index of the requests' fingerprints, which a *listing* of the newest requests
+//! brings up to date. A *finding* is the result of one check of an outflow.
 
 use std::time::{Duration, Instant};
 
@@ -35,16 +36,16 @@ use super::{
 };
 
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);
-/// Requests can be stored out of order, so each pass reads this many milliseconds again.
+/// Requests can be stored out of order, so each listing reads this many milliseconds again.
 const OVERLAP_MS: u64 = 2_000;
-/// The overlap of the pass that precedes an alert. It also covers the clocks of other coordinators.
+/// The overlap of the listing before an alert. It also covers the clocks of other coordinators.
 const ALERT_OVERLAP_MS: u64 = 120_000;
 const MIN_PAUSE_MS: u64 = 1_000;
 const PAGE_SIZE: u32 = 500;
 const CONCURRENT_LOOKUPS: usize = 8;
 
 /// Turns a permanent refusal, such as an unknown wallet, into `None`.
-fn optional<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+fn unless_refused<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     match result {
         Err(Error::Fix(fix)) if !matches!(fix, quorate_client::Fix::NotAuthorised { .. }) => {
             Ok(None)
@@ -74,7 +75,7 @@ async fn fingerprint_of(client: &Client, intent: &Intent) -> Result<Option<Diges
 
     Ok(match family {
         Family::Ethereum if is_message(family, raw) => {
-            let wallet = optional(client.reported_wallet(&intent.wallet).await)?;
+            let wallet = unless_refused(client.reported_wallet(&intent.wallet).await)?;
             wallet.and_then(|wallet| token_transfer_in(chain, &wallet, raw))
         }
         Family::Ethereum => Some(fingerprint(chain, alloy_primitives::keccak256(raw).as_slice())),
@@ -104,7 +105,7 @@ async fn find_txid(
     id: &str,
     psbt: &[u8],
 ) -> Result<Option<String>, Error> {
-    if let Some(cached) = optional(client.reported_wallet(id).await)?
+    if let Some(cached) = unless_refused(client.reported_wallet(id).await)?
         && let Some(txid) = txid_of(chain, &cached, psbt)
     {
         return Ok(Some(txid));
@@ -133,11 +134,11 @@ async fn index_entry(client: &Client, status: &Status) -> Result<Option<IndexedR
     }))
 }
 
-/// Indexes the requests since the last pass; the first pass reads all.
+/// Indexes the requests since the last listing; the first one reads all.
 async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<(), StepError> {
     let client = &watcher.cluster.client;
     let database = &watcher.database;
-    let mut newest_ms = database.transact(|tx| request_index::indexed_until(tx, 0)).await?;
+    let mut newest_ms = database.transact(request_index::indexed_ms).await?;
     let mut query = Query::default();
     query.from_ms = newest_ms.saturating_sub(overlap_ms);
     query.limit = PAGE_SIZE;
@@ -151,7 +152,7 @@ async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<(), StepEr
         }
         database.transact(move |tx| request_index::add(tx, &entries)).await?;
         if page.next.is_empty() {
-            database.transact(move |tx| request_index::indexed_until(tx, newest_ms)).await?;
+            database.transact(move |tx| request_index::raise_indexed_ms(tx, newest_ms)).await?;
             return Ok(());
         }
         query.page = page.next;
@@ -166,13 +167,13 @@ async fn index_attempts(watcher: &Watcher, outflow: &Outflow) -> Result<(), Step
     query.transaction_hash.clone_from(hash);
     // Every transfer of a batch lists the attempt.
     query.limit = 1;
-    let transfers = optional(client.list_transfers(&query).await)?.map(|page| page.transfers);
+    let transfers = unless_refused(client.list_transfers(&query).await)?.map(|page| page.transfers);
 
     let mut entries = Vec::new();
     for attempt in transfers.into_iter().flatten().flat_map(|transfer| transfer.attempts) {
         // A guardian is not told hashes that are signatures.
         let may_match = attempt.transaction_hash.is_empty() || attempt.transaction_hash == *hash;
-        if may_match && let Some(status) = optional(client.status(attempt.id).await)? {
+        if may_match && let Some(status) = unless_refused(client.status(attempt.id).await)? {
             entries.extend(index_entry(client, &status).await?);
         }
     }
@@ -199,7 +200,7 @@ async fn is_sender(watcher: &Watcher, outflow: &Outflow, selector: &str) -> Resu
     }
 
     // The wallet may have another id by now.
-    let wallet = optional(watcher.cluster.client.reported_wallet(selector).await)?;
+    let wallet = unless_refused(watcher.cluster.client.reported_wallet(selector).await)?;
     Ok(wallet.is_some_and(|wallet| wallet.address == *address))
 }
 
@@ -218,8 +219,8 @@ async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Findi
         }
         let is_partial = Some(fingerprint) != outflow.movement.exact;
         let finding = Some(Finding::Matched { request: id, is_partial });
-        let status = optional(watcher.cluster.client.status(RequestId::from_bytes(id)).await)?;
-        match status.map(|status| status.state) {
+        let status = watcher.cluster.client.status(RequestId::from_bytes(id)).await;
+        match unless_refused(status)?.map(|status| status.state) {
             Some(State::Released) => return Ok(finding),
             // The nodes' logs outlive an archived request.
             None | Some(State::Signing | State::Failed) => fallback = fallback.or(finding),
@@ -227,7 +228,7 @@ async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Findi
         }
     }
 
-    // A contested request may be the released retry of a failed one.
+    // A request that another outflow has claimed may be the released retry of a failed one.
     Ok(if candidates.is_contested { Some(postponed(outflow)) } else { fallback })
 }
 
@@ -318,7 +319,7 @@ impl Task for Matcher {
             }
         }
 
-        // No alert is raised before a wider pass has looked for a request that was stored late.
+        // No alert is raised before a wider listing has looked for a request that was stored late.
         if !unmatched.is_empty() {
             index_requests(watcher, ALERT_OVERLAP_MS).await?;
         }

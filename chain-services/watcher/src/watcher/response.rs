@@ -42,6 +42,7 @@ fn unavailable(error: impl std::fmt::Display) -> Error {
 /// A new freeze is needless only if one is in force at the coordinator and at enough nodes. The
 /// nodes' statuses alone do not show that, because they may predate an unfreeze.
 fn is_frozen(info: &ClusterInfo, threshold: usize) -> bool {
+    // `lifts_ms` is zero unless an unfreeze is pending.
     info.freeze.as_ref().is_some_and(|state| state.frozen && state.lifts_ms == 0)
         && unfrozen_nodes(info).len() < threshold
 }

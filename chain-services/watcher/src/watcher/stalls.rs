@@ -1,5 +1,5 @@
 //! Reports endpoints whose blocks are no longer read, and their recovery. It makes no call, so an
-//! endpoint that hangs cannot delay it.
+//! endpoint that hangs cannot delay it. A *follower* is the task that reads one endpoint's blocks.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -90,8 +90,8 @@ impl MonitoredFollower {
         self.progress.borrow().height
     }
 
-    /// Returns the cause of a stall. `reference` is the height of the other endpoints.
-    fn stall(&mut self, reference: u64, was_stalled: bool) -> Option<String> {
+    /// Notes the follower's progress, and returns the cause if it has stalled.
+    fn check(&mut self, others_height: u64, was_stalled: bool) -> Option<String> {
         let FollowerProgress { height, final_height, read_at, caught_up_at, loading_since, error } =
             self.progress.borrow().clone();
         self.lacks_only_finality = false;
@@ -115,8 +115,8 @@ impl MonitoredFollower {
         // A lag ends only with a target that is reached in time, so a steady one is reported once.
         let is_late = self.target.since.elapsed() > patience;
         if height >= self.target.height {
-            self.is_behind = is_late && height < reference;
-            self.target = NotedHeight::now(reference);
+            self.is_behind = is_late && height < others_height;
+            self.target = NotedHeight::now(others_height);
         } else if is_late {
             self.is_behind = true;
         }
@@ -159,7 +159,7 @@ impl StallMonitor {
     }
 
     /// Returns the height that a quorum of the other endpoints has, or all of them if they are fewer.
-    fn reference(&self, own: &MonitoredFollower) -> u64 {
+    fn height_of_others(&self, own: &MonitoredFollower) -> u64 {
         let others = self.peers(own).filter(|peer| peer.id != own.id);
         let mut heights: Vec<u64> = others.map(MonitoredFollower::height).collect();
         heights.sort_unstable();
@@ -168,13 +168,13 @@ impl StallMonitor {
 
     /// Returns an event for each follower that has stalled or recovered since the last call.
     fn changes(&mut self) -> Vec<AuditEntry> {
-        let references: Vec<u64> =
-            self.followers.iter().map(|follower| self.reference(follower)).collect();
+        let others_heights: Vec<u64> =
+            self.followers.iter().map(|follower| self.height_of_others(follower)).collect();
 
         let stalled_before = std::mem::take(&mut self.stalled);
         let mut causes = Vec::new();
-        for (follower, reference) in self.followers.iter_mut().zip(references) {
-            let cause = follower.stall(reference, stalled_before.contains(&follower.id));
+        for (follower, others_height) in self.followers.iter_mut().zip(others_heights) {
+            let cause = follower.check(others_height, stalled_before.contains(&follower.id));
             if cause.is_some() {
                 self.stalled.insert(follower.id);
             }

@@ -62,12 +62,12 @@ fn entry_times(
     answer.logs.iter().filter_map(|log| log.proofs.iter().find_map(time)).collect()
 }
 
-/// Weighs the proofs. The logs of the nodes in `younger` start after the request.
+/// Weighs the proofs. `late_logs` has the nodes whose logs start after the request.
 fn weigh(
     cluster: &ClusterFile,
     request: &Digest,
     answer: &v1::RequestProof,
-    younger: &BTreeSet<u32>,
+    late_logs: &BTreeSet<u32>,
 ) -> Evidence {
     let is_share = |IndexedEntry { entry, .. }: &IndexedEntry| {
         entry.kind == Kind::SHARE && entry.request.as_ref() == Some(request)
@@ -78,7 +78,7 @@ fn weigh(
         return Evidence::Signed(signers.into_values().min().unwrap_or_default());
     }
 
-    // The watcher's cluster file may lack nodes that were enrolled later.
+    // The cluster file may lack nodes that were enrolled later. Node 0 is the coordinator.
     let mut unknown = BTreeSet::new();
     for log in &answer.logs {
         let is_known = cluster.nodes.iter().any(|node| u32::from(node.index) == log.node);
@@ -87,18 +87,18 @@ fn weigh(
         }
     }
 
-    let mut possible = BTreeSet::from_iter(signers.into_keys().map(u32::from));
-    possible.extend(&unknown);
+    let mut possible_signers = BTreeSet::from_iter(signers.into_keys().map(u32::from));
+    possible_signers.extend(&unknown);
     if let Some(node) = unknown.last()
-        && possible.len() >= threshold
+        && possible_signers.len() >= threshold
     {
         return Evidence::UnknownSigner(*node);
     }
 
-    possible.extend(&answer.silent);
-    if possible.len() >= threshold {
+    possible_signers.extend(&answer.silent);
+    if possible_signers.len() >= threshold {
         Evidence::Incomplete
-    } else if possible.union(younger).count() >= threshold {
+    } else if possible_signers.union(late_logs).count() >= threshold {
         Evidence::Lost
     } else {
         Evidence::Absent
@@ -127,17 +127,18 @@ async fn collect(
         return Ok(evidence);
     }
 
+    // This reserved id asks for the first entry of each log.
     let oldest = fetch(watcher, OLDEST_ENTRY).await?;
     let starts_after_request = |first: &IndexedEntry| {
         // An archive can end right after a share whose initiator's clock was ahead.
         let margin_ms = if first.index > 0 { MAX_SKEW_MS } else { 0 };
         first.entry.at_ms.saturating_add(margin_ms) >= created_ms
     };
-    let younger = entry_times(cluster, &oldest, starts_after_request);
-    let younger = younger.into_keys().map(u32::from).collect();
+    let late_logs = entry_times(cluster, &oldest, starts_after_request);
+    let late_logs = late_logs.into_keys().map(u32::from).collect();
 
     let answer = v1::RequestProof { silent: [answer.silent, oldest.silent].concat(), ..answer };
-    Ok(weigh(cluster, &request, &answer, &younger))
+    Ok(weigh(cluster, &request, &answer, &late_logs))
 }
 
 /// Collects the evidence about an outflow's request, and records the finding.

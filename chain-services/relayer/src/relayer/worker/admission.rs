@@ -38,13 +38,13 @@ impl Default for DepositPermits {
 }
 
 /// The state of a deposit address's permit.
-pub(super) enum Admission {
+pub(super) enum PermitState {
     None,
     Queued,
     Granted { _permit: OwnedSemaphorePermit, since: Instant },
 }
 
-impl Admission {
+impl PermitState {
     pub(super) fn of(permit: Option<OwnedSemaphorePermit>) -> Self {
         match permit {
             Some(permit) => Self::Granted { _permit: permit, since: Instant::now() },
@@ -57,7 +57,7 @@ impl Worker {
     /// Takes a permit, or joins the queue for one, if a job needs it.
     pub(super) fn request_permit(&mut self, jobs: &[Job]) {
         let starts_round = jobs.iter().any(|job| job.attempts.is_empty());
-        let has_asked = !matches!(self.admission, Admission::None);
+        let has_asked = !matches!(self.permit, PermitState::None);
         if self.is_main_address() || !starts_round || has_asked {
             return;
         }
@@ -65,21 +65,21 @@ impl Worker {
         // All workers of a chain share its tracker, which therefore holds the permits.
         let permits = Arc::clone(&self.open.account.tracker.shared::<DepositPermits>().0);
         if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
-            self.admission = Admission::of(Some(permit));
+            self.permit = PermitState::of(Some(permit));
         } else {
-            self.admission = Admission::Queued;
+            self.permit = PermitState::Queued;
             self.tasks.spawn(async { TaskResult::Permit(permits.acquire_owned().await.ok()) });
         }
     }
 
     /// Returns whether a job waits for the address's permit.
     pub(super) const fn is_queued(&self, job: &Job) -> bool {
-        matches!(self.admission, Admission::Queued) && job.attempts.is_empty()
+        matches!(self.permit, PermitState::Queued) && job.attempts.is_empty()
     }
 
     /// Returns whether this is a deposit address that has nothing to track, and may not start a
     /// round yet: it is queued for a permit, or the backlog is full.
-    pub(super) fn must_wait_for_turn(&self, jobs: &[Job]) -> bool {
+    pub(super) fn must_wait_to_start(&self, jobs: &[Job]) -> bool {
         if jobs.is_empty() || !self.state.cancellations.is_empty() {
             return false;
         }
@@ -95,9 +95,9 @@ impl Worker {
         if !self.is_backlog_full() {
             return usize::MAX;
         }
-        match self.admission {
-            Admission::Granted { .. } => 1,
-            Admission::None | Admission::Queued => 0,
+        match self.permit {
+            PermitState::Granted { .. } => 1,
+            PermitState::None | PermitState::Queued => 0,
         }
     }
 
@@ -108,14 +108,14 @@ impl Worker {
 
     /// Passes the permit on, if the address has it. A place in the queue is kept.
     pub(super) fn release_permit(&mut self) {
-        if matches!(self.admission, Admission::Granted { .. }) {
-            self.admission = Admission::None;
+        if matches!(self.permit, PermitState::Granted { .. }) {
+            self.permit = PermitState::None;
         }
     }
 
     /// Passes the permit on if the address has no unmined work, or is stuck.
     pub(super) fn release_unused_permit(&mut self, jobs: &[JobStatus]) {
-        if let Admission::Granted { since, .. } = self.admission
+        if let PermitState::Granted { since, .. } = self.permit
             && !keeps_permit(jobs, self.expects_top_up(), since.elapsed())
         {
             self.release_permit();

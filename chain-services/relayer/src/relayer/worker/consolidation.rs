@@ -111,20 +111,15 @@ async fn read_sources(
 impl Worker {
     /// Starts to read the sources of the next consolidation, if they are missing or old.
     pub(super) fn request_sources(&mut self, jobs: &[Job]) {
-        for job in jobs {
-            // A round gets its conflict key, here the first coin, with its first transaction.
-            let starts_round = job.may_attempt && job.conflict_key.is_none();
-            if starts_round && let Some(threshold) = self.open.account.consolidation_threshold(job)
-            {
-                self.request_sources_of(job, threshold);
-                return;
-            }
-        }
-        // No consolidation is about to start.
-        self.consolidation.set_round(None);
-    }
+        // A round gets its conflict key, here the first coin, with its first transaction.
+        let mut unstarted = jobs.iter().filter(|job| job.may_attempt && job.conflict_key.is_none());
+        let account = &self.open.account;
+        let next = unstarted.find_map(|job| Some((job, account.consolidation_threshold(job)?)));
+        let Some((job, threshold)) = next else {
+            self.consolidation.set_round(None);
+            return;
+        };
 
-    fn request_sources_of(&mut self, job: &Job, threshold: Amount) {
         let transfer = job.id;
         self.consolidation.set_round(Some(RoundId { transfer, number: job.round }));
         if !self.consolidation.start_reading() {

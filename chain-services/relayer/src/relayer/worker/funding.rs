@@ -52,7 +52,7 @@ impl Funding {
     }
 
     /// Replaces the driver's request for gas with the state of the top-up, if the job gets one.
-    pub(super) fn describe(&self, blocked: Blocked) -> Blocked {
+    pub(super) fn with_top_up_state(&self, blocked: Blocked) -> Blocked {
         if blocked.problem != Problem::NoGas || !self.unfunded.contains(&blocked.id) {
             return blocked;
         }
@@ -106,13 +106,6 @@ impl Funding {
     }
 }
 
-/// A top-up whose fee cap is below the fee.
-struct OutpricedTopUp {
-    transfer: Digest,
-    /// The selector of the deposit address that waits for it.
-    account: String,
-}
-
 /// Returns the selector of the wallet's own deposit address that a job pays, as a top-up does.
 pub(super) fn funded_account(job: &Job) -> Option<String> {
     let selector = WalletSelector::parse(&job.transfer.intent().wallet).ok()?;
@@ -163,7 +156,7 @@ impl Worker {
                 && self.can_replace_top_up(&policy, job)
                 && let Some(account) = funded_account(job)
             {
-                outpriced.push(OutpricedTopUp { transfer: job.id, account });
+                outpriced.push((job.id, account));
             }
         }
         if outpriced.is_empty() || !self.funding.cancellation_timer.fire(CANCELLATION_PAUSE) {
@@ -172,7 +165,7 @@ impl Worker {
 
         let relayer = Arc::clone(&self.relayer);
         self.tasks.spawn(async move {
-            for OutpricedTopUp { transfer, account } in outpriced {
+            for (transfer, account) in outpriced {
                 if let Some(station) = &relayer.gas_station {
                     station.cancel(&relayer.cluster.client, transfer).await;
                 }
@@ -230,7 +223,9 @@ mod tests {
     }
 
     fn reported_problem(funding: &Funding, id: Digest) -> Problem {
-        funding.describe(Blocked { id, problem: Problem::NoGas, detail: String::new() }).problem
+        funding
+            .with_top_up_state(Blocked { id, problem: Problem::NoGas, detail: String::new() })
+            .problem
     }
 
     #[test]

@@ -40,7 +40,7 @@ impl Worker {
             return Ok(());
         }
         self.request_permit(&jobs);
-        if self.must_wait_for_turn(&jobs) {
+        if self.must_wait_to_start(&jobs) {
             return Ok(());
         }
         self.poll(now).await
@@ -153,10 +153,10 @@ impl Worker {
         self.close_cancellations(plan.finished_cancellations).await?;
 
         plan.drafts.truncate(self.max_new_attempts());
-        let refused = self.submit(plan.drafts).await?;
+        let unrecorded = self.submit(plan.drafts).await?;
 
         self.blocked = plan.blocked;
-        self.blocked.extend(refused);
+        self.blocked.extend(unrecorded);
         self.skipped_broadcasts = plan.skipped_broadcasts;
         self.fund(plan.top_up, plan.unfunded);
         Ok(())

@@ -5,9 +5,17 @@
 //! active round. Its progress is `Pending` while that key is unused, and `Used` if the key is used,
 //! no payment is known, and that is not final.
 //!
-//! The *journal*, which is the relayer's database, stores the last report of each round. Two facts
-//! have no field in a report, so they are stored in its `detail` and removed before it is sent: the
-//! amount received, and the conflict key of an unpaid round.
+//! A job that cannot be mined is [`Blocked`]: its `problem` is a code, and its `detail` a message.
+//!
+//! The *journal*, the relayer's database, stores the report that closes each round. Its format has
+//! no other field for two facts, so there `detail` depends on the outcome:
+//!
+//! | outcome | stored `detail` |
+//! |---|---|
+//! | `final` | the amount that the recipient got, if it differs from the amount sent |
+//! | `unpaid` | the round's conflict key, in hex |
+//!
+//! [`move_stored_detail`] takes them out, so the `detail` that is sent is always a message.
 
 use quorate_chain_access::{
     driver::{Blocked, Digest, Inclusion, Job, Problem, Progress},
@@ -17,7 +25,7 @@ use quorate_chain_access::{
 use quorate_policy::amount::Amount;
 use quorate_proto::{
     states::{ReportOutcome, Stateful as _, TransferState},
-    v1::{self, ReceivedAmount, UnpaidRound},
+    v1::{self, ReceivedAmount, RelayerReportAdditions, UnpaidRound},
 };
 
 use super::{
@@ -25,7 +33,7 @@ use super::{
     round::{Delivery, MAX_ATTEMPTS},
 };
 
-fn report(job: &Job, outcome: ReportOutcome) -> v1::ChainReport {
+fn with_outcome(job: &Job, outcome: ReportOutcome) -> v1::ChainReport {
     v1::ChainReport { outcome: outcome.to_string(), ..unsigned_round(job.id, job.round) }
 }
 
@@ -34,12 +42,11 @@ fn in_block(job: &Job, outcome: ReportOutcome, inclusion: &Inclusion) -> v1::Cha
         transaction_hash: inclusion.hash.clone(),
         block: inclusion.block,
         fee: inclusion.fee.to_string(),
-        ..report(job, outcome)
+        ..with_outcome(job, outcome)
     }
 }
 
-/// Returns the journal's entry for a round in which nothing was signed. It has no outcome, and is
-/// never sent.
+/// Returns the report that closes a round in which nothing was signed. It is never sent.
 pub(super) fn unsigned_round(id: Digest, round: u8) -> v1::ChainReport {
     v1::ChainReport { transfer_id: id.to_vec().into(), round: round.into(), ..Default::default() }
 }
@@ -48,11 +55,11 @@ pub(super) fn blocked(job: &Job, problem: Option<Problem>, detail: &str) -> v1::
     v1::ChainReport {
         problem: problem.map_or("", Problem::as_str).to_owned(),
         detail: printable(detail),
-        ..report(job, ReportOutcome::Blocked)
+        ..with_outcome(job, ReportOutcome::Blocked)
     }
 }
 
-/// Returns the last report of a round that the chain has settled, as paid or as unpaid.
+/// Returns the report that closes a round which a final block shows paid or unpaid.
 pub(super) fn settled(job: &Job) -> Option<v1::ChainReport> {
     match &job.progress {
         Progress::Final(inclusion) => Some(in_block(job, ReportOutcome::Final, inclusion)),
@@ -73,19 +80,6 @@ pub(super) fn with_received(report: v1::ChainReport, received: Option<Amount>) -
     }
 }
 
-/// Removes the amount that [`with_received`] has added, and returns it in the form that is sent.
-pub(crate) fn take_received(report: &mut v1::ChainReport) -> Option<ReceivedAmount> {
-    if !report.is(ReportOutcome::Final) || report.detail.is_empty() {
-        return None;
-    }
-    Some(ReceivedAmount {
-        transfer_id: report.transfer_id.clone(),
-        transaction_hash: report.transaction_hash.clone(),
-        amount: std::mem::take(&mut report.detail),
-        amount_text: String::new(),
-    })
-}
-
 /// Adds the conflict key to an unpaid report that an older build has stored without it.
 pub(super) fn with_conflict_key(mut report: v1::ChainReport, key: Digest) -> v1::ChainReport {
     if report.is(ReportOutcome::Unpaid) && report.detail.is_empty() {
@@ -94,25 +88,39 @@ pub(super) fn with_conflict_key(mut report: v1::ChainReport, key: Digest) -> v1:
     report
 }
 
-/// Removes the conflict key that [`settled`] has added, and returns it in the form that is sent.
-pub(crate) fn take_unpaid(report: &mut v1::ChainReport) -> Option<UnpaidRound> {
-    if !report.is(ReportOutcome::Unpaid) || report.detail.is_empty() {
-        return None;
+/// Moves a stored amount or conflict key from a report's `detail` to the list in which it is sent.
+pub(crate) fn move_stored_detail(report: &mut v1::ChainReport, to: &mut RelayerReportAdditions) {
+    if report.detail.is_empty() {
+        return;
     }
 
-    let detail = std::mem::take(&mut report.detail);
-    let conflict_key = hex::decode(detail).ok()?.into();
-    Some(UnpaidRound { transfer_id: report.transfer_id.clone(), conflict_key })
+    let transfer_id = report.transfer_id.clone();
+    if report.is(ReportOutcome::Final) {
+        to.received.push(ReceivedAmount {
+            transfer_id,
+            transaction_hash: report.transaction_hash.clone(),
+            amount: std::mem::take(&mut report.detail),
+            amount_text: String::new(),
+        });
+    } else if report.is(ReportOutcome::Unpaid) {
+        let key_hex = std::mem::take(&mut report.detail);
+        if let Ok(key) = hex::decode(key_hex) {
+            to.unpaid.push(UnpaidRound { transfer_id, conflict_key: key.into() });
+        }
+    }
 }
 
-/// Returns the problem that keeps an open round from being mined. `known` is the one that the last
-/// poll of the chain found.
-pub(super) fn obstacle(job: &Job, delivery: &Delivery, known: Option<&Blocked>) -> Option<Blocked> {
+/// Returns why a job is blocked. `polled` is the cause that the last poll of the chain found.
+pub(super) fn why_blocked(
+    job: &Job,
+    delivery: &Delivery,
+    polled: Option<&Blocked>,
+) -> Option<Blocked> {
     if is_included(job) {
         return None;
     }
-    if let Some(known) = known {
-        return Some(known.clone());
+    if polled.is_some() {
+        return polled.cloned();
     }
     // Broadcasts matter only while the conflict key is unused.
     if job.progress != Progress::Pending {
@@ -136,9 +144,9 @@ pub(super) fn obstacle(job: &Job, delivery: &Delivery, known: Option<&Blocked>) 
     }
 }
 
-/// Returns the problem of a round whose last attempt a limit has denied. `other` is the one that it
-/// has otherwise. A rejection gives way, because the denied attempt was its remedy.
-pub(super) fn under_limit(job: &Job, other: Option<Blocked>) -> Option<Blocked> {
+/// Returns why a job is blocked after a limit has denied its last attempt. An `other` cause comes
+/// first, except for a rejection by the endpoints: the denied attempt was its remedy.
+pub(super) fn why_blocked_by_limit(job: &Job, other: Option<Blocked>) -> Option<Blocked> {
     let has_other_cause = other.as_ref().is_some_and(|other| other.problem != Problem::Rejected);
     if has_other_cause || job.progress != Progress::Pending {
         return other;
@@ -148,25 +156,20 @@ pub(super) fn under_limit(job: &Job, other: Option<Blocked>) -> Option<Blocked> 
 }
 
 fn rejected(job: &Job, error: &RpcError) -> Blocked {
-    let detail = format!("{}: {error}", describe_rejection(error.class()));
-    Blocked { id: job.id, problem: Problem::Rejected, detail }
-}
-
-const fn describe_rejection(class: ErrorClass) -> &'static str {
-    match class {
+    let advice = match error.class() {
         ErrorClass::Underpriced => "the fee is too low; if this recurs, raise min_fee_rate",
         ErrorClass::GasTooLow => "the gas limit is too low; estimating it again",
         ErrorClass::PoolLimit => "a limit of the mempool is reached; waiting for blocks",
         _ => "the endpoints reject the transaction; retrying",
-    }
+    };
+    Blocked { id: job.id, problem: Problem::Rejected, detail: format!("{advice}: {error}") }
 }
 
-/// Returns the report of an open round, if there is anything to say. `state` is the state
-/// that the coordinator shows.
-pub(super) fn open(
+/// Returns the report of an open round, if there is anything to say. `state` is the coordinator's.
+pub(super) fn open_round(
     job: &Job,
     delivery: &Delivery,
-    obstacle: Option<&Blocked>,
+    cause: Option<&Blocked>,
     state: Option<TransferState>,
 ) -> Option<v1::ChainReport> {
     if let Progress::Included(inclusion) = &job.progress {
@@ -174,13 +177,13 @@ pub(super) fn open(
     }
 
     let sent = sent(job, delivery);
-    let Some(obstacle) = obstacle else { return sent };
+    let Some(cause) = cause else { return sent };
 
     // `blocked` does not change a transfer's state, so a broadcast or a reorg is reported first.
-    if sent.is_some() && is_outdated(state, obstacle.problem) {
+    if sent.is_some() && is_outdated(state, cause.problem) {
         return sent;
     }
-    Some(blocked(job, Some(obstacle.problem), &obstacle.detail))
+    Some(blocked(job, Some(cause.problem), &cause.detail))
 }
 
 /// Returns the report of a round's newest signed attempt, if the round has reached the chain.
@@ -191,7 +194,7 @@ fn sent(job: &Job, delivery: &Delivery) -> Option<v1::ChainReport> {
 
     let newest = job.attempts.iter().rev().find_map(|attempt| attempt.signed())?;
     let transaction_hash = newest.hash.clone();
-    Some(v1::ChainReport { transaction_hash, ..report(job, ReportOutcome::Sent) })
+    Some(v1::ChainReport { transaction_hash, ..with_outcome(job, ReportOutcome::Sent) })
 }
 
 /// Returns whether the coordinator's state is wrong for a round that is sent and unmined: it has

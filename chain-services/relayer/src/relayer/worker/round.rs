@@ -25,10 +25,8 @@ pub(super) const MAX_ATTEMPTS: usize = 128;
 pub(super) const REFUSAL_BACKOFF: Backoff =
     Backoff::new(Duration::from_secs(1), Duration::from_secs(600));
 
-/// The number of a round's attempts from which the pauses after denials grow beyond those.
+/// Beyond this many attempts, the pause after a denial doubles every [`ATTEMPTS_PER_DOUBLING`].
 const SLOW_FROM_ATTEMPTS: usize = 32;
-
-/// The number of further attempts after which those pauses double.
 const ATTEMPTS_PER_DOUBLING: usize = 8;
 
 /// The time for which attempts that fail to be signed are repeated in the same round.
@@ -46,8 +44,8 @@ pub(super) struct RoundId {
 pub(super) struct Round {
     /// The conflict key that the journal has for this round.
     pub(super) conflict_key: Digest,
-    /// The round's last report; `None` while the round is open.
-    pub(super) outcome: Option<v1::ChainReport>,
+    /// `None` while the round is open.
+    pub(super) closing_report: Option<v1::ChainReport>,
     /// The ids of its attempts, oldest first.
     pub(super) attempts: Vec<Digest>,
     pub(super) progress: Progress,
@@ -88,7 +86,7 @@ impl Round {
     pub(super) const fn new(conflict_key: Digest) -> Self {
         Self {
             conflict_key,
-            outcome: None,
+            closing_report: None,
             attempts: Vec::new(),
             progress: Progress::Pending,
             refusals: 0,
@@ -101,7 +99,7 @@ impl Round {
     }
 
     pub(super) const fn is_open(&self) -> bool {
-        self.outcome.is_none()
+        self.closing_report.is_none()
     }
 
     /// Returns whether the nodes are asked to end the round, or have done so. They would refuse

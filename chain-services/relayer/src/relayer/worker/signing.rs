@@ -3,10 +3,10 @@
 //! An attempt is in the *journal*, the relayer's database, before it is submitted. Its signed
 //! transaction is there before it is broadcast. A restart therefore finds everything that can pay.
 //!
-//! An *attempt* is the relayer's request to sign one transaction, and a *draft* is one that is only
-//! planned. It has a *claim* for each transfer that it pays. A *round* is a transfer's attempts
-//! that share a *conflict key*, such as a nonce. A *cancellation* is an attempt without claims,
-//! which only uses up a conflict key.
+//! An *attempt* is one transaction, which the relayer submits as a request; a *draft* is one that
+//! is only planned. It has a *claim* for each transfer that it pays. A *round* is a transfer's
+//! attempts that share a *conflict key*, such as a nonce. A *cancellation* is an attempt without
+//! claims, which only uses up a conflict key.
 
 use std::{
     collections::BTreeSet,
@@ -41,7 +41,7 @@ const ATTEMPT_LIFETIME_MS: u64 = 300_000;
 
 impl Worker {
     /// Signs the drafts as requests, stores them, and only then submits them. Returns the transfers
-    /// whose attempts the journal refuses.
+    /// that are blocked because the journal does not accept their attempts.
     pub(super) async fn submit(
         &mut self,
         drafts: Vec<Draft>,
@@ -51,22 +51,22 @@ impl Worker {
         }
 
         let attempts = self.sign_requests(drafts).await;
-        let mut refused: BTreeSet<Digest> = attempts.iter().flat_map(paid_transfers).collect();
+        let mut unrecorded: BTreeSet<Digest> = attempts.iter().flat_map(paid_transfers).collect();
 
         // The journal returns only the attempts that it accepts.
         let recorded = self.relayer.journal.record(&self.name, attempts).await?;
         for attempt in recorded {
             for transfer in paid_transfers(&attempt) {
-                refused.remove(&transfer);
+                unrecorded.remove(&transfer);
             }
             self.start_signing(attempt);
         }
 
-        // It refuses a conflict key that it knows to be used, which only stale endpoints suggest.
+        // It drops a conflict key that it knows to be used, which only stale endpoints suggest.
         let detail = "the RPC endpoints are behind: they show a used nonce or coin as free";
         let block =
             |id| Blocked { id, problem: Problem::RpcUnavailable, detail: detail.to_owned() };
-        Ok(refused.into_iter().map(block).collect())
+        Ok(unrecorded.into_iter().map(block).collect())
     }
 
     /// Signs drafts as requests. After a denial by the policy, the throttle lets only a few of them

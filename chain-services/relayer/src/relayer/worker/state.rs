@@ -59,7 +59,7 @@ impl AccountState {
             OpenTransfer::new(
                 update.transfer.clone(),
                 Arc::clone(&update.payment),
-                update.ended.clone(),
+                update.round_ends.clone(),
             )
         });
         transfer.update(update);
@@ -67,11 +67,12 @@ impl AccountState {
 
     /// Adds rounds from the journal to their transfers. The journal's keys and outcomes prevail.
     pub(super) fn restore_rounds(&mut self, rounds: Vec<StoredRound>) {
-        for StoredRound { transfer, round: number, conflict_key, outcome } in rounds {
+        for StoredRound { transfer, round: number, conflict_key, closing_report } in rounds {
             let Some(transfer) = self.transfers.get_mut(&transfer) else { continue };
             let round = transfer.rounds.entry(number).or_insert_with(|| Round::new(conflict_key));
             round.conflict_key = conflict_key;
-            round.outcome = outcome.map(|report| report::with_conflict_key(report, conflict_key));
+            round.closing_report =
+                closing_report.map(|report| report::with_conflict_key(report, conflict_key));
         }
     }
 
@@ -201,8 +202,8 @@ impl AccountState {
         transfer.job(id, number, attempts, now_ms)
     }
 
-    /// Stores what the chain shows of a job. Returns the round's last report if a final block shows
-    /// it paid or unpaid.
+    /// Stores what the chain shows of a job. Returns the round's closing report if a final block
+    /// shows it paid or unpaid.
     ///
     /// `Pending` means that the conflict key is unused. `Used` means that it is used, but that the
     /// round's outcome is still open.
@@ -289,13 +290,13 @@ impl AccountState {
     pub(super) fn can_end_unsigned(&self, job: &Job) -> bool {
         let Some(transfer) = self.transfers.get(&job.id) else { return false };
         let Some(round) = transfer.rounds.get(&job.round) else { return false };
-        transfer.may_give_up(job)
+        transfer.may_request_commitments(job)
             && round.commitments != CommitmentRequest::Refused
             && self.are_all_refused(round)
     }
 
-    /// Returns the outcomes with which to close the rounds that will never be signed: all their
-    /// attempts were refused, and the coordinator says that they have ended.
+    /// Returns the reports that close the rounds which will never be signed: all their attempts
+    /// were refused, and the coordinator says that they have ended.
     pub(super) fn unsigned_rounds(&self) -> Vec<v1::ChainReport> {
         let mut unsigned = Vec::new();
         for (id, transfer) in &self.transfers {
@@ -312,14 +313,14 @@ impl AccountState {
     }
 
     /// Closes rounds, and removes and returns the attempts that no open round claims any more.
-    pub(super) fn close(&mut self, outcomes: &[v1::ChainReport]) -> Vec<Digest> {
+    pub(super) fn close(&mut self, reports: &[v1::ChainReport]) -> Vec<Digest> {
         let mut attempts = BTreeSet::new();
-        for outcome in outcomes {
-            if let Ok(id) = Digest::try_from(outcome.transfer_id.as_ref())
-                && let Ok(number) = u8::try_from(outcome.round)
+        for report in reports {
+            if let Ok(id) = Digest::try_from(report.transfer_id.as_ref())
+                && let Ok(number) = u8::try_from(report.round)
                 && let Some(round) = self.round_mut(id, number)
             {
-                round.outcome = Some(outcome.clone());
+                round.closing_report = Some(report.clone());
                 attempts.extend(std::mem::take(&mut round.attempts));
             }
         }

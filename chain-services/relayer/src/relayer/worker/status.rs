@@ -1,9 +1,8 @@
 //! Tells the coordinator and the metrics the state of one sending address's transfers.
 //!
 //! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
-//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. An
-//! *obstacle* is the problem that keeps a job from being mined. A *top-up* is a transfer of gas to
-//! a deposit address.
+//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. A
+//! *top-up* is a transfer of gas to a deposit address.
 
 use std::collections::HashMap;
 
@@ -69,30 +68,30 @@ impl Worker {
 
     /// Queues every report that the coordinator lacks, acts on the jobs' problems, and updates the
     /// metrics.
-    pub(super) fn report(&mut self, jobs: Vec<Job>, stalled_at: Option<u64>) {
-        self.report_outcomes();
+    pub(super) fn report_jobs(&mut self, jobs: Vec<Job>, stalled_at: Option<u64>) {
+        self.report_settled_rounds();
 
-        let blocked: HashMap<Digest, Blocked> =
+        let polled: HashMap<Digest, Blocked> =
             self.blocked.iter().map(|blocked| (blocked.id, blocked.clone())).collect();
         let mut load = AccountLoad { open: jobs.len(), ..AccountLoad::default() };
         let mut statuses = Vec::new();
         for job in jobs {
             let Some(transfer) = self.state.transfers.get(&job.id) else { continue };
             let delivery = transfer.delivery(job.round);
-            let mut obstacle = report::obstacle(&job, delivery, blocked.get(&job.id));
+            let mut blocked = report::why_blocked(&job, delivery, polled.get(&job.id));
             if transfer.is_limited(job.round) {
-                obstacle = report::under_limit(&job, obstacle);
+                blocked = report::why_blocked_by_limit(&job, blocked);
             }
-            let obstacle = obstacle.or_else(|| self.wait_reason(&job, stalled_at));
-            let problem = obstacle.as_ref().map(|obstacle| obstacle.problem);
+            let blocked = blocked.or_else(|| self.wait_reason(&job, stalled_at));
+            let problem = blocked.as_ref().map(|blocked| blocked.problem);
 
             // A lack of gas is shown as the state of its top-up.
-            let shown = obstacle.map(|obstacle| self.funding.describe(obstacle));
+            let shown = blocked.map(|blocked| self.funding.with_top_up_state(blocked));
             if let Some(shown) = &shown {
                 let count = load.blocked.entry(shown.problem).or_default();
                 *count = count.saturating_add(1);
             }
-            if let Some(report) = report::open(&job, delivery, shown.as_ref(), transfer.state)
+            if let Some(report) = report::open_round(&job, delivery, shown.as_ref(), transfer.state)
                 && self.should_send(&report, transfer.reported.as_ref())
             {
                 self.report_open_round(&job, report);
@@ -106,13 +105,13 @@ impl Worker {
         self.relayer.cluster.metrics.set_load(&self.name, Some(load));
     }
 
-    /// Queues the outcomes of closed rounds that the coordinator lacks.
-    fn report_outcomes(&mut self) {
+    /// Queues the reports of paid and unpaid rounds that the coordinator lacks.
+    fn report_settled_rounds(&mut self) {
         for transfer in self.state.transfers.values_mut() {
-            let Some(outcome) = transfer.outcome().cloned() else { continue };
-            if report::is_news(&outcome, transfer.reported.as_ref()) {
-                transfer.reported = Some(outcome.clone());
-                self.relayer.reports.add_transfer(outcome);
+            let Some(settled) = transfer.settled_report().cloned() else { continue };
+            if report::is_news(&settled, transfer.reported.as_ref()) {
+                transfer.reported = Some(settled.clone());
+                self.relayer.reports.add_transfer(settled);
             }
         }
     }

@@ -5,7 +5,7 @@ use quorate_chain_common::{cluster::AttemptRefusal, database::JournalError};
 use quorate_client::Error;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Worker, admission::Admission, broadcast::BroadcastOutcome, round::RoundId};
+use super::{Worker, admission::PermitState, broadcast::BroadcastOutcome, round::RoundId};
 use crate::relayer::top_up::TopUp;
 
 pub(super) const LOG_TARGET: &str = "quorate_relayer::worker::tasks";
@@ -31,7 +31,7 @@ pub(super) enum TaskResult {
     TopUpCancelled,
     /// The deposit addresses that a Bitcoin sweep may spend from.
     Sources(Result<DepositSources, Error>),
-    /// It is a deposit address's turn to send.
+    /// A deposit address has reached the front of the queue for a permit to send.
     Permit(Option<OwnedSemaphorePermit>),
 }
 
@@ -64,7 +64,7 @@ impl Worker {
                 TaskResult::TopUpCancelled => {}
                 TaskResult::Sources(result) => self.on_sources(result),
                 TaskResult::Permit(permit) => {
-                    self.admission = Admission::of(permit);
+                    self.permit = PermitState::of(permit);
                     self.schedule.poll_now();
                 }
             }

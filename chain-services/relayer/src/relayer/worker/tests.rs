@@ -47,7 +47,7 @@ fn update(state: &str, ended: Vec<RoundEnd>) -> TransferUpdate {
         is_stopped: false,
         has_lost_signature: false,
         awaits_repetition: false,
-        ended,
+        round_ends: ended,
         attempts: Vec::new(),
         report: None,
     }
@@ -227,7 +227,7 @@ fn a_denied_fee_bump_explains_a_rejection_but_not_an_outage() {
         (Some(Problem::RpcUnavailable), Problem::RpcUnavailable),
     ] {
         let other = other.map(|problem| Blocked { id: job.id, problem, detail: String::new() });
-        assert_eq!(report::under_limit(&job, other).expect("a problem").problem, shown);
+        assert_eq!(report::why_blocked_by_limit(&job, other).expect("a problem").problem, shown);
     }
 }
 
@@ -269,9 +269,9 @@ fn an_obstacle_does_not_hide_a_broadcast_or_a_reorg() {
         ("included", Problem::RpcUnavailable, "blocked"),
         ("sent", Problem::FeeAboveCap, "blocked"),
     ] {
-        let obstacle = Blocked { id: job.id, problem, detail: String::new() };
+        let blocked = Blocked { id: job.id, problem, detail: String::new() };
         let report =
-            report::open(&job, &Delivery::Sent, Some(&obstacle), TransferState::parse(state));
+            report::open_round(&job, &Delivery::Sent, Some(&blocked), TransferState::parse(state));
         assert_eq!(report.expect("a report").outcome, outcome, "{state}");
     }
 }
@@ -311,7 +311,7 @@ fn a_payment_by_an_earlier_round_ends_a_round_before_its_first_attempt() {
     assert_eq!(state.jobs(NOW_MS)[0].progress, Progress::Used);
     let paid = state.set_progress(job, Progress::Final(at)).expect("a report");
     state.close(std::slice::from_ref(&paid));
-    assert_eq!(state.transfers[&transfer().digest()].outcome(), Some(&paid));
+    assert_eq!(state.transfers[&transfer().digest()].settled_report(), Some(&paid));
     assert!(state.jobs(NOW_MS).is_empty());
 }
 
@@ -344,7 +344,7 @@ fn only_a_quorum_rejects_a_broadcast() {
 fn a_rejection_or_rate_limit_is_not_an_outage_and_frees_no_key() {
     let mut state = with_attempt(signed());
     let problem = |state: &AccountState, delivery| {
-        report::obstacle(&state.jobs(NOW_MS)[0], &delivery, None).map(|obstacle| obstacle.problem)
+        report::why_blocked(&state.jobs(NOW_MS)[0], &delivery, None).map(|blocked| blocked.problem)
     };
     let limited = Delivery::Failed(RpcError::RateLimited(String::new()));
     assert_eq!(problem(&state, limited), Some(Problem::RateLimited));
@@ -416,16 +416,18 @@ fn a_lost_signature_keeps_its_key_while_approvals_are_missing() {
 fn an_unpaid_round_in_an_older_journal_is_reported_with_its_key() {
     let mut state = with_attempt(signed());
     let id = transfer().digest();
-    let outcome =
+    let closing_report =
         Some(v1::ChainReport { outcome: "unpaid".into(), ..report::unsigned_round(id, 0) });
     state.restore_rounds(vec![StoredRound {
         transfer: id,
         round: 0,
         conflict_key: [1; 32],
-        outcome,
+        closing_report,
     }]);
 
-    let mut sent = state.transfers[&id].outcome().unwrap().clone();
-    assert_eq!(report::take_unpaid(&mut sent).unwrap().conflict_key, [1; 32][..]);
+    let mut sent = state.transfers[&id].settled_report().unwrap().clone();
+    let mut additions = v1::RelayerReportAdditions::default();
+    report::move_stored_detail(&mut sent, &mut additions);
+    assert_eq!(additions.unpaid[0].conflict_key, [1; 32][..]);
     assert_eq!(sent.detail, "");
 }

@@ -23,8 +23,8 @@ use super::{
 };
 
 impl Worker {
-    /// Reads the progress of the selected jobs from the chain, and returns the last reports of the
-    /// settled ones.
+    /// Reads the progress of the selected jobs from the chain, and returns the closing reports of
+    /// the settled ones.
     pub(super) async fn inspect(
         &mut self,
         select: fn(&Job) -> bool,
@@ -46,8 +46,8 @@ impl Worker {
             }
 
             let received = self.received(&job, &progress).await;
-            if let Some(outcome) = self.state.set_progress(job, progress) {
-                settled.push(report::with_received(outcome, received));
+            if let Some(closing) = self.state.set_progress(job, progress) {
+                settled.push(report::with_received(closing, received));
             }
         }
         Ok(settled)
@@ -91,20 +91,20 @@ impl Worker {
         None
     }
 
-    /// Ends rounds with these outcomes, in memory and in the journal.
+    /// Closes rounds with these reports, in memory and in the journal.
     pub(super) async fn close(
         &mut self,
-        outcomes: Vec<v1::ChainReport>,
+        reports: Vec<v1::ChainReport>,
     ) -> Result<(), JournalError> {
-        if outcomes.is_empty() {
+        if reports.is_empty() {
             return Ok(());
         }
 
-        for outcome in &outcomes {
-            self.log_closed_round(outcome);
+        for report in &reports {
+            self.log_closed_round(report);
         }
-        let unclaimed_attempts = self.state.close(&outcomes);
-        self.relayer.journal.close(outcomes, unclaimed_attempts).await
+        let unclaimed_attempts = self.state.close(&reports);
+        self.relayer.journal.close(reports, unclaimed_attempts).await
     }
 
     fn log_closed_round(&self, report: &v1::ChainReport) {

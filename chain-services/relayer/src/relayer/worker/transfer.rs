@@ -28,7 +28,7 @@ use quorate_proto::{
 use super::round::{CommitmentRequest, Delivery, MAX_ATTEMPTS, Round};
 use crate::{
     feed::{ListedAttempt, TransferUpdate},
-    journal::SignedAttempt,
+    journal::{SignedAttempt, is_unsigned_round},
 };
 
 /// A transfer that a worker sends or tracks.
@@ -104,7 +104,7 @@ impl OpenTransfer {
         self.has_lost_signature = update.has_lost_signature;
         self.awaits_repetition = update.awaits_repetition;
         self.state = update.state;
-        self.round_ends.clone_from(&update.ended);
+        self.round_ends.clone_from(&update.round_ends);
         self.reported.clone_from(&update.report);
 
         self.retried.clear();
@@ -144,15 +144,15 @@ impl OpenTransfer {
 
     /// Returns the report of the round that paid, or else that of the current round if it is
     /// unpaid.
-    pub(super) fn outcome(&self) -> Option<&v1::ChainReport> {
-        let mut outcomes = self.rounds.values().filter_map(|round| round.outcome.as_ref());
-        if let Some(paid) = outcomes.find(|report| report.is(ReportOutcome::Final)) {
+    pub(super) fn settled_report(&self) -> Option<&v1::ChainReport> {
+        let mut closed = self.rounds.values().filter_map(|round| round.closing_report.as_ref());
+        if let Some(paid) = closed.find(|report| report.is(ReportOutcome::Final)) {
             return Some(paid);
         }
 
         let current = self.rounds.get(&self.current_round())?;
-        let outcome = current.outcome.as_ref()?;
-        if outcome.is(ReportOutcome::Unpaid) { Some(outcome) } else { None }
+        let report = current.closing_report.as_ref()?;
+        if report.is(ReportOutcome::Unpaid) { Some(report) } else { None }
     }
 
     pub(super) fn delivery(&self, number: u8) -> &Delivery {
@@ -172,7 +172,7 @@ impl OpenTransfer {
 
         let current = self.current_round();
         let is_new = self.rounds.keys().all(|number| *number < current);
-        let may_pay_twice = self.outcome().is_some() || self.has_unchecked_round();
+        let may_pay_twice = self.settled_report().is_some() || self.has_retried_unsigned_round();
         let may_start = is_new && self.is_allowed && !may_pay_twice;
         if may_start { Some(current) } else { None }
     }
@@ -182,12 +182,10 @@ impl OpenTransfer {
     /// The relayer has closed that round only because the coordinator says so. That is safe if the
     /// nodes check the proof before they sign the next round. A retry needs no proof, so a lying
     /// coordinator could have both rounds pay.
-    fn has_unchecked_round(&self) -> bool {
+    fn has_retried_unsigned_round(&self) -> bool {
         self.rounds.iter().any(|(number, round)| {
-            // The journal stores an unsigned round with an empty outcome.
-            let is_unsigned =
-                round.outcome.as_ref().is_some_and(|report| report.outcome.is_empty());
-            is_unsigned && self.is_ended_by_retry(*number)
+            round.closing_report.as_ref().is_some_and(is_unsigned_round)
+                && self.is_ended_by_retry(*number)
         })
     }
 
@@ -292,7 +290,7 @@ impl OpenTransfer {
     ///
     /// A transfer has a limited number of rounds, and cannot be paid after the last. That one is
     /// therefore ended only once it will get no further attempt, to free its conflict key.
-    pub(super) fn may_give_up(&self, job: &Job) -> bool {
+    pub(super) fn may_request_commitments(&self, job: &Job) -> bool {
         let has_next_round = job.round.saturating_add(1) < MAX_ROUNDS;
         job.round == self.current_round() && (has_next_round || job.is_abandoned)
     }

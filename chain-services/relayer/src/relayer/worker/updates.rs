@@ -1,8 +1,8 @@
 //! Fills a worker's state from the journal and from the coordinator's updates.
 //!
-//! The *journal* is the relayer's database. An *attempt* is a request to sign one transaction for a
-//! transfer, and a *round* is a transfer's attempts that share a nonce or coin. To *adopt* an
-//! attempt is to track one that another instance of the relayer has made.
+//! The *journal* is the relayer's database. An *attempt* is one transaction for a transfer, and a
+//! *round* is a transfer's attempts that share a nonce or coin. To *adopt* an attempt is to track
+//! one that another instance of the relayer has made.
 
 use quorate_chain_access::{driver::Digest, time::now_ms};
 use quorate_chain_common::database::JournalError;

@@ -166,8 +166,8 @@ async fn overlapping_repetitions_of_a_lost_call_share_its_transaction() {
 async fn a_waiting_repetition_shares_an_answer_that_is_written_meanwhile() {
     let dir = tempfile::tempdir().unwrap();
     let (calls, free) = (with_lost_call(dir.path()).await, Notify::new());
-    let turn = free.notified().map(|()| Ok(((), 6)));
-    let mut second = pin!(calls.join(key(Some(6)), Duration::ZERO, turn));
+    let lock = free.notified().map(|()| Ok(((), 6)));
+    let mut second = pin!(calls.join(key(Some(6)), Duration::ZERO, lock));
     assert!(second.as_mut().now_or_never().is_none());
     let mut first = join(&calls, Some(6));
     first.start_response();
@@ -181,8 +181,8 @@ async fn a_waiting_repetition_shares_an_answer_that_is_written_meanwhile() {
 async fn an_exact_repetition_does_not_wait_for_the_account() {
     let dir = tempfile::tempdir().unwrap();
     let calls = with_lost_call(dir.path()).await;
-    let turn = pending::<Result<((), u64), CallError>>();
-    let joined = calls.join(key(Some(5)), Duration::ZERO, turn).now_or_never();
+    let lock = pending::<Result<((), u64), CallError>>();
+    let joined = calls.join(key(Some(5)), Duration::ZERO, lock).now_or_never();
     assert_eq!(joined.unwrap().unwrap().hash(), Some(HASH));
 }
 
@@ -199,8 +199,8 @@ async fn a_failed_repetition_does_not_merge_later_calls_with_different_nonces() 
 async fn overlapping_repetitions_share_a_rejection() {
     let dir = tempfile::tempdir().unwrap();
     let (calls, free) = (with_lost_call(dir.path()).await, Notify::new());
-    let turn = free.notified().map(|()| Ok(((), 6)));
-    let mut waiting = pin!(calls.join(key(Some(6)), Duration::ZERO, turn));
+    let lock = free.notified().map(|()| Ok(((), 6)));
+    let mut waiting = pin!(calls.join(key(Some(6)), Duration::ZERO, lock));
     assert!(waiting.as_mut().now_or_never().is_none());
     let (first, second) = (join(&calls, Some(6)), join(&calls, Some(6)));
     let error = first.reject("nonce 5 is used".to_owned()).await;

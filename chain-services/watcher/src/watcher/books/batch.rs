@@ -21,7 +21,7 @@ use quorate_policy::chain::Family;
 use super::{
     comparison::{Comparison, ComparisonTarget},
     history::ChainHistory,
-    investigation::SearchAttempt,
+    investigation::OnFailure,
     quorum_reader::QuorumReader,
     remainder::Difference,
     search::{self, DifferenceRows},
@@ -82,7 +82,9 @@ impl BatchReconciler {
         let comparisons = self.compare(watcher, &holdings, tip.height).await?;
 
         // An endpoint may have answered from a later block, which the ledger has reached since.
-        let heights = heights_of(&comparisons).unwrap_or_else(|| HeightRange::at(tip.height));
+        let ranges = comparisons.iter().filter_map(|comparison| comparison.heights());
+        let heights = ranges.reduce(HeightRange::union);
+        let heights = heights.unwrap_or_else(|| HeightRange::at(tip.height));
         if heights.high > tip.height {
             tip = self.tip(watcher).await?.unwrap_or(tip);
         }
@@ -133,7 +135,7 @@ impl BatchReconciler {
         let mut second = self.reader.compare(&watcher.database, holdings, target).await?;
         for (later, earlier) in second.iter_mut().zip(first) {
             if later.difference() != earlier.difference() {
-                *later = Comparison::Open;
+                *later = Comparison::Undecided;
             }
         }
         Ok(second)
@@ -161,7 +163,7 @@ impl BatchReconciler {
                     findings.finish(holding, tip);
                     continue;
                 }
-                Comparison::Pruned | Comparison::Open => {
+                Comparison::Pruned | Comparison::Undecided => {
                     findings.postponed.push(holding);
                     continue;
                 }
@@ -174,13 +176,11 @@ impl BatchReconciler {
             }
 
             let difference = Difference { height: heights.high, amount };
-            let attempt = if failures < MAX_FAILURES {
-                SearchAttempt::Repeatable
-            } else {
-                SearchAttempt::Last
-            };
+            let on_failure =
+                if failures < MAX_FAILURES { OnFailure::Abort } else { OnFailure::Continue };
             let is_rebasing = watcher.settings.books.rebasing.contains(&holding.asset);
-            match search::rows_for(&mut history, holding, difference, attempt, is_rebasing).await {
+            match search::rows_for(&mut history, holding, difference, on_failure, is_rebasing).await
+            {
                 Ok(rows) => findings.add_rows(holding, heights, rows),
                 Err(StepError::Rpc(error)) => {
                     // An outage fails the searches of many holdings, and one message suffices.
@@ -195,11 +195,6 @@ impl BatchReconciler {
         }
         Ok(findings)
     }
-}
-
-/// Returns the range of all blocks for which a comparison holds.
-fn heights_of(comparisons: &[Comparison]) -> Option<HeightRange> {
-    comparisons.iter().filter_map(|comparison| comparison.heights()).reduce(HeightRange::union)
 }
 
 fn differing_holdings(holdings: &[Holding], comparisons: &[Comparison]) -> Vec<Holding> {

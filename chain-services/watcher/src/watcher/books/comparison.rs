@@ -30,7 +30,7 @@ pub(super) enum Comparison {
     /// Too many endpoints have deleted the block's state, or answer from another block.
     Pruned,
     /// There is no result yet: no quorum agrees, or the balance changed while it was read.
-    Open,
+    Undecided,
 }
 
 impl Comparison {
@@ -41,7 +41,7 @@ impl Comparison {
     pub(super) const fn difference(self) -> Option<SignedAmount> {
         match self {
             Self::Agreed { difference, .. } => Some(difference),
-            Self::Unreadable | Self::Pruned | Self::Open => None,
+            Self::Unreadable | Self::Pruned | Self::Undecided => None,
         }
     }
 
@@ -49,7 +49,7 @@ impl Comparison {
     pub(super) const fn heights(self) -> Option<HeightRange> {
         match self {
             Self::Agreed { heights, .. } => Some(heights),
-            Self::Unreadable | Self::Pruned | Self::Open => None,
+            Self::Unreadable | Self::Pruned | Self::Undecided => None,
         }
     }
 }
@@ -169,7 +169,7 @@ fn count_votes(votes: &[DifferenceVote], quorum: usize) -> Comparison {
     let Some(winner) =
         with_quorum(votes, quorum, |left, right| left.difference == right.difference)
     else {
-        return Comparison::Open;
+        return Comparison::Undecided;
     };
     let Some(difference) = winner.difference else { return Comparison::Unreadable };
 

@@ -84,7 +84,7 @@ impl Task for Courier {
 
 /// Returns the number of the journal's pages that the coordinator has.
 async fn count_delivered(watcher: &Watcher) -> Result<u64, StepError> {
-    // Appending nothing only asks for the coordinator's newest page.
+    // Appending nothing asks for the coordinator's newest page. Without one, the hash is empty.
     let newest = append(&watcher.cluster, Vec::new()).await?;
     if newest.hash.is_empty() {
         return Ok(0);

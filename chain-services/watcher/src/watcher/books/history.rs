@@ -73,7 +73,7 @@ impl<'a> ChainHistory<'a> {
         let position = self.holdings.iter().position(|searched| *searched == holding);
         let own_comparison = position.and_then(|position| comparisons.get(position));
         match own_comparison {
-            None | Some(Comparison::Open) => {
+            None | Some(Comparison::Undecided) => {
                 let cause = format!("the endpoints disagree about a balance in block {height}");
                 Err(RpcError::Disagreement(cause).into())
             }

@@ -55,21 +55,21 @@ impl BlockChange {
     }
 }
 
-/// Whether a search can be repeated. That decides what happens if the endpoints fail to answer.
+/// The way in which a search handles a query that the endpoints fail to answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SearchAttempt {
+pub(super) enum OnFailure {
     /// The search fails, and is repeated later.
-    Repeatable,
-    /// The search continues without the answer.
-    Last,
+    Abort,
+    /// The search has failed too often, and continues without the answer.
+    Continue,
 }
 
-impl SearchAttempt {
-    /// Returns the answer to a query, or `None` if the last attempt must do without it.
-    fn answer<T>(self, result: Result<T, StepError>) -> Result<Option<T>, StepError> {
+impl OnFailure {
+    /// Returns the answer to a query, or `None` if the search continues without it.
+    fn apply<T>(self, result: Result<T, StepError>) -> Result<Option<T>, StepError> {
         match result {
             Ok(answer) => Ok(Some(answer)),
-            Err(StepError::Rpc(_)) if self == Self::Last => Ok(None),
+            Err(StepError::Rpc(_)) if self == Self::Continue => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -79,7 +79,7 @@ impl SearchAttempt {
 pub(super) struct Investigation<'h, 'a> {
     pub(super) history: &'h mut ChainHistory<'a>,
     pub(super) holding: Holding,
-    pub(super) attempt: SearchAttempt,
+    pub(super) on_failure: OnFailure,
     /// Whether it has found that the difference may stem from a replaced final block.
     pub(super) suspects_replaced_block: bool,
 }
@@ -88,9 +88,9 @@ impl<'h, 'a> Investigation<'h, 'a> {
     pub(super) const fn new(
         history: &'h mut ChainHistory<'a>,
         holding: Holding,
-        attempt: SearchAttempt,
+        on_failure: OnFailure,
     ) -> Self {
-        Self { history, holding, attempt, suspects_replaced_block: false }
+        Self { history, holding, on_failure, suspects_replaced_block: false }
     }
 
     /// Returns the difference after a block, or `None` if the endpoints have deleted its balances.
@@ -99,7 +99,7 @@ impl<'h, 'a> Investigation<'h, 'a> {
         height: u64,
     ) -> Result<Option<SignedAmount>, StepError> {
         let difference = self.history.difference(self.holding, height).await;
-        Ok(self.attempt.answer(difference)?.flatten())
+        Ok(self.on_failure.apply(difference)?.flatten())
     }
 
     /// Returns entries for all or a part of a change, which is never zero.
@@ -109,8 +109,8 @@ impl<'h, 'a> Investigation<'h, 'a> {
     /// that can be corrected, while a deposit cannot.
     pub(super) async fn explain(&mut self, change: BlockChange) -> Result<Vec<Entry>, StepError> {
         let Some(reread) = self.reread(change.height).await? else {
-            // Called only to set `suspects_replaced_block`, which marks the unexplained row.
-            self.may_be_replaced(change.replacement_range(), change.amount).await?;
+            // The change stays unexplained, but its row must be marked if a block was replaced.
+            self.note_if_replaced(change.replacement_range(), change.amount).await?;
             return Ok(Vec::new());
         };
 
@@ -140,7 +140,7 @@ impl<'h, 'a> Investigation<'h, 'a> {
         rest: SignedAmount,
     ) -> Result<bool, StepError> {
         // This comes first, because it also sets `suspects_replaced_block`.
-        let may_be_replaced = self.may_be_replaced(change.replacement_range(), rest).await?;
+        let may_be_replaced = self.note_if_replaced(change.replacement_range(), rest).await?;
 
         // Only coins move without a posting, and an unreadable transaction may hide one.
         if self.holding.asset != Asset::Native || !reread.is_complete {
@@ -210,7 +210,7 @@ impl<'h, 'a> Investigation<'h, 'a> {
     ///
     /// Endpoints still answer with such a block's old balances, so the replacement shows as a
     /// change in the next one. Its deposits can also return under other ids, and be credited twice.
-    pub(super) async fn may_be_replaced(
+    pub(super) async fn note_if_replaced(
         &mut self,
         heights: HeightRange,
         change: SignedAmount,
@@ -232,7 +232,7 @@ impl<'h, 'a> Investigation<'h, 'a> {
                 let current_hash = self.history.hash(booked.height).await;
                 // Without an answer, assume the worst but do not note it. A later search with other
                 // endpoints can then still credit the deposit.
-                let Some(current_hash) = self.attempt.answer(current_hash)? else {
+                let Some(current_hash) = self.on_failure.apply(current_hash)? else {
                     return Ok(true);
                 };
                 *current_hash != booked.hash
@@ -263,7 +263,7 @@ impl<'h, 'a> Investigation<'h, 'a> {
         let target = ComparisonTarget::Past(height);
         let result = self.history.reader.compare(self.history.database, &holdings, target).await;
 
-        let comparisons = self.attempt.answer(result)?.unwrap_or_default();
+        let comparisons = self.on_failure.apply(result)?.unwrap_or_default();
         Ok(comparisons.first().and_then(|comparison| comparison.difference()))
     }
 
@@ -288,7 +288,7 @@ impl<'h, 'a> Investigation<'h, 'a> {
         for token in gained_tokens {
             let scales = mirror_scales(self.history.directory, token.asset);
             let is_mirror = self.history.reader.mirrors_coins(token, &scales, read_at).await;
-            let is_mirror = self.attempt.answer(is_mirror.map_err(StepError::Rpc))?;
+            let is_mirror = self.on_failure.apply(is_mirror.map_err(StepError::Rpc))?;
             // Without an answer, it may be one.
             if is_mirror.unwrap_or(true) {
                 return Ok(true);
@@ -297,16 +297,16 @@ impl<'h, 'a> Investigation<'h, 'a> {
         Ok(false)
     }
 
-    /// Reads a booked block again. Returns `None` if the last attempt must do without it.
+    /// Reads a booked block again. Returns `None` if the search continues without it.
     async fn reread(&mut self, height: u64) -> Result<Option<Arc<RereadBlock>>, StepError> {
         let reread = self.history.block(height).await;
-        self.attempt.answer(reread)
+        self.on_failure.apply(reread)
     }
 
     /// Returns the entries for the coins that contracts and validators moved in a block.
     async fn traced(&mut self, reread: &Arc<RereadBlock>) -> Result<Vec<Entry>, StepError> {
         let traces = self.history.inner_transfers(&reread.block).await;
-        let traces = self.attempt.answer(traces)?.unwrap_or_default();
+        let traces = self.on_failure.apply(traces)?.unwrap_or_default();
 
         let transfers = [traces, reread.payouts.as_slice()].concat();
         Ok(self.in_block(reread, move |block| block.traced(&transfers)).await?)

@@ -1,8 +1,8 @@
 //! The rotation: compares the balances of all addresses of a chain with the books in turn, within
 //! the daily budget of calls.
 //!
-//! A *pass* goes once through the addresses, in steps of about one call. Two passes take turns: one
-//! for the chain's coin, and one for its tokens. A pass's `cursor` is the last address that it has
+//! A *pass* goes once through the addresses, in steps of about one call. There are two: one for
+//! the chain's coin, and one for its tokens. A pass's `cursor` is the last address that it has
 //! read, or `None` once it is complete; it then proves the books right up to its `start` block.
 //! A *holding* is one asset at one address. `extent` is the range of blocks that is booked.
 
@@ -27,10 +27,9 @@ use crate::watcher::{
 };
 
 const DAY: Duration = Duration::from_secs(86_400);
-/// The steps are numbered in cycles of this length.
-const TURNS: u8 = 5;
-/// The one step in each cycle that is for tokens.
-const TOKEN_TURN: u8 = 1;
+/// In each cycle of this many steps, [`TOKEN_STEP`] is for tokens and the others are for the coin.
+const STEPS_PER_CYCLE: u8 = 5;
+const TOKEN_STEP: u8 = 1;
 
 /// The pause that the calls of a step require.
 #[derive(Clone, Copy)]
@@ -49,8 +48,7 @@ impl BudgetPause {
 #[derive(Default)]
 pub(super) struct Rotation {
     pause: Option<BudgetPause>,
-    /// The number of the next step in its cycle of [`TURNS`].
-    turn: u8,
+    step_in_cycle: u8,
 }
 
 impl Rotation {
@@ -73,8 +71,8 @@ impl Rotation {
         let started = Instant::now();
         self.pause = Some(BudgetPause { started, length: per_call });
 
-        // A pass without work leaves its turn to the other one.
-        let order = if self.turn == TOKEN_TURN {
+        // A pass without work leaves its step to the other one.
+        let order = if self.step_in_cycle == TOKEN_STEP {
             [PassAssets::Tokens, PassAssets::Coin]
         } else {
             [PassAssets::Coin, PassAssets::Tokens]
@@ -84,7 +82,7 @@ impl Rotation {
             if calls > 0 {
                 let pause = BudgetPause { started, length: per_call.saturating_mul(calls) };
                 self.pause = Some(pause);
-                self.turn = self.turn.saturating_add(1) % TURNS;
+                self.step_in_cycle = self.step_in_cycle.saturating_add(1) % STEPS_PER_CYCLE;
                 return Ok(Some(pause.remaining()));
             }
         }
@@ -157,9 +155,7 @@ async fn next_start(
         _ => return Ok(None),
     };
 
-    // A pass has no start time if it never ran, or if a reorg has replaced a block that it read.
-    let is_last_void = last.started_ms == 0;
-    let could_find_more = start > last.start || is_last_void || has_new_addresses;
+    let could_find_more = start > last.start || last.is_void() || has_new_addresses;
     Ok(if could_find_more { Some(start) } else { None })
 }
 

@@ -20,7 +20,7 @@ use quorate_proto::books::{RowKind, SignedAmount};
 use super::{
     explanation::FROM_BALANCE,
     history::ChainHistory,
-    investigation::{BlockChange, Investigation, SearchAttempt},
+    investigation::{BlockChange, Investigation, OnFailure},
     remainder::{Difference, Remainder},
 };
 use crate::watcher::{
@@ -55,7 +55,7 @@ pub(super) async fn rows_for(
     history: &mut ChainHistory<'_>,
     holding: Holding,
     difference: Difference,
-    attempt: SearchAttempt,
+    on_failure: OnFailure,
     is_rebasing: bool,
 ) -> Result<DifferenceRows, StepError> {
     let database = history.database;
@@ -63,19 +63,19 @@ pub(super) async fn rows_for(
     let chain = directory.chain;
 
     let read_past = move |tx: &Tx<'_>| {
-        let last_difference = holdings::corrected_through(tx, chain, holding)?;
+        let corrected_through = holdings::corrected_through(tx, chain, holding)?;
         let mut coverage = coverage::of(tx, chain, holding)?;
         // A holding with a booked difference was compared before, so it gets no opening balance.
-        coverage.is_read |= last_difference > 0;
+        coverage.is_read |= corrected_through > 0;
         // The search ends where the holding came into the books, or at its last booked difference.
-        Ok((coverage, coverage.since.max(last_difference)))
+        Ok((coverage, coverage.since.max(corrected_through)))
     };
     let (coverage, floor) = database.transact(read_past).await?;
 
     let SearchResult { mut entries, mut remainder } = if is_rebasing {
         SearchResult { entries: Vec::new(), remainder: Remainder::whole(holding, difference) }
     } else {
-        let investigation = Investigation::new(history, holding, attempt);
+        let investigation = Investigation::new(history, holding, on_failure);
         Search::new(investigation, SearchOrigin::NewestBlock, difference, floor).run().await?
     };
 
@@ -113,7 +113,7 @@ pub(super) async fn replacement_for(
 
     // The search starts from the row's amount. That is the whole difference at the row's block only
     // if the books, which include the row, show no further one there.
-    let mut investigation = Investigation::new(history, holding, SearchAttempt::Repeatable);
+    let mut investigation = Investigation::new(history, holding, OnFailure::Abort);
     if investigation.difference_at(row.block).await? != Some(SignedAmount::ZERO) {
         return Ok(Vec::new());
     }
@@ -189,11 +189,11 @@ impl<'h, 'a> Search<'h, 'a> {
         self.trace_mentions().await?;
 
         // Endpoints that should have old balances have not let the search go back a single block.
-        // That may pass, so only the last attempt books the difference as unexplained.
+        // That may pass, so the difference is booked as unexplained only after repeated failures.
         let undated = self.remainder.undated;
         let has_work_left = undated.height > self.floor && !undated.amount.is_zero();
         let is_stuck = has_history && has_work_left && self.is_newest_block(undated.height);
-        if is_stuck && self.investigation.attempt != SearchAttempt::Last {
+        if is_stuck && self.investigation.on_failure == OnFailure::Abort {
             let cause = "the endpoints have no state before their newest block";
             return Err(RpcError::Unavailable(cause.to_owned()).into());
         }
@@ -293,8 +293,7 @@ impl<'h, 'a> Search<'h, 'a> {
         let rests_on_balance = !unexplained.is_zero() || entries.iter().any(is_from_balance);
         if rests_on_balance && self.is_newest_block(change.height) {
             // Book nothing for this block. A later search finds its change again if it is real.
-            let previous_block = self.remainder.anchor.saturating_sub(1);
-            self.remainder.anchor = previous_block;
+            self.remainder.anchor = self.remainder.anchor.saturating_sub(1);
             return;
         }
 
@@ -311,7 +310,7 @@ impl<'h, 'a> Search<'h, 'a> {
         let heights = HeightRange { low: self.floor, high: undated.height };
         // A deposit from a replaced final block is booked already, and must not be found again.
         if undated.amount.is_zero()
-            || self.investigation.may_be_replaced(heights, undated.amount).await?
+            || self.investigation.note_if_replaced(heights, undated.amount).await?
         {
             return Ok(());
         }

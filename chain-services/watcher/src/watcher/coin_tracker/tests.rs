@@ -33,8 +33,8 @@ async fn watch_addresses(
     let fill = move |tx: &Tx<'_>| {
         store::migrate(tx)?;
         let follower = followers::register(tx, &[(CHAIN, "node".to_owned())])?[0];
-        followers::cursor(tx, follower, 1)?;
-        let range = addresses::range(tx, CHAIN, "deposit", [0; 32], false, 3)?.id;
+        followers::open_cursor(tx, follower, 1)?;
+        let range = addresses::open_range(tx, CHAIN, "deposit", [0; 32], false, 3)?.id;
         let all =
             [(1, "hot/1"), (2, "hot"), (3, "hot/3")].map(|(n, account): (u8, _)| DerivedAddress {
                 position: n.into(),

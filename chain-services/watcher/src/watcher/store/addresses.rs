@@ -53,7 +53,7 @@ pub(crate) enum DepositAge {
 }
 
 /// Finds or creates a range. `is_change` marks one of Bitcoin change addresses.
-pub(crate) fn range(
+pub(crate) fn open_range(
     tx: &Tx<'_>,
     chain: Chain,
     name: &str,
@@ -79,12 +79,7 @@ pub(crate) fn range(
 
 /// Pins a wallet's key when it is first seen, and returns whether `key` is the pinned one. With
 /// `may_change`, `key` replaces it.
-pub(crate) fn has_pinned_key(
-    tx: &Tx<'_>,
-    wallet: &str,
-    key: &[u8],
-    may_change: bool,
-) -> Stored<bool> {
+pub(crate) fn pin_key(tx: &Tx<'_>, wallet: &str, key: &[u8], may_change: bool) -> Stored<bool> {
     let pin = "INSERT INTO wallet_key VALUES (:wallet, :key) \
         ON CONFLICT DO UPDATE SET key = :key WHERE :may_change AND key <> :key";
     execute(tx, pin, named![wallet, key, may_change])?;
@@ -146,7 +141,7 @@ fn assign_scan_number(tx: &Tx<'_>, range: i64) -> Stored<i64> {
 
 /// Records that a range is stored up to its lookahead beyond `used`, so later addresses need no
 /// scan. Does nothing if `used` has risen meanwhile, because an old coin may have raised it.
-pub(crate) fn complete(tx: &Tx<'_>, range: i64, used: u32) -> Stored<()> {
+pub(crate) fn require_no_scan(tx: &Tx<'_>, range: i64, used: u32) -> Stored<()> {
     let update = "UPDATE address_range SET needs_scan = 0 WHERE id = :range AND used = :used";
     execute(tx, update, named![range, used])
 }
@@ -239,7 +234,11 @@ pub(crate) fn mark_used(tx: &Tx<'_>, chain: Chain, address: &str, age: DepositAg
 }
 
 /// Adds tokens, and returns all that were ever added.
-pub(crate) fn tokens(tx: &Tx<'_>, chain: Chain, new: &BTreeSet<Asset>) -> Stored<BTreeSet<Asset>> {
+pub(crate) fn add_tokens(
+    tx: &Tx<'_>,
+    chain: Chain,
+    new: &BTreeSet<Asset>,
+) -> Stored<BTreeSet<Asset>> {
     for &token in new {
         let insert = "INSERT OR IGNORE INTO token VALUES (:chain, :token)";
         if execute_changes(tx, insert, named![chain, token = token.to_string()])? {

@@ -22,18 +22,11 @@ pub(crate) enum ScanCoverage {
     Complete,
 }
 
-/// An address's place in the order of scanning. The default is before all addresses.
-#[derive(Default)]
-struct ScanPosition {
-    scan: i64,
-    address: String,
-}
-
 /// The addresses of one call.
 pub(crate) struct ScanPart {
     pub(crate) addresses: Vec<Address>,
-    /// The position of the last one.
-    end: ScanPosition,
+    /// The scan number and the text of the last one, after which the next part starts.
+    end: (i64, String),
 }
 
 /// Returns the coverage of the block at this height, for the addresses up to `last_scan`.
@@ -80,28 +73,24 @@ pub(crate) fn next_part(
 
     // A new follower has no coins at all, so it also scans the addresses with the number zero.
     let first_scan = if completed == 0 { 0 } else { completed.saturating_add(1) };
-    let after = position(tx, follower)?;
+
+    // It continues after the end of its last part, or from the start if it has had none.
+    let select = "SELECT scan, address FROM coin_scan WHERE follower = :follower";
+    let (after_scan, after_address): (i64, String) =
+        query_one(tx, select, named![follower])?.unwrap_or_default();
 
     let select = "SELECT scan, address FROM address \
         WHERE chain = :chain AND scan BETWEEN :first_scan AND :last_scan \
         AND (scan, address) > (:after_scan, :after_address) \
         ORDER BY scan, address LIMIT :size";
-    let values = named![
-        chain,
-        first_scan,
-        last_scan,
-        after_scan = after.scan,
-        after_address = after.address,
-        size
-    ];
+    let values = named![chain, first_scan, last_scan, after_scan, after_address, size];
     let unscanned: Vec<(i64, String)> = query_all(tx, select, values)?;
 
-    let Some((scan, address)) = unscanned.last().cloned() else {
+    let Some(end) = unscanned.last().cloned() else {
         let complete = "UPDATE follower SET scanned = :last_scan WHERE id = :follower";
         execute(tx, complete, named![follower, last_scan])?;
         return Ok(None);
     };
-    let end = ScanPosition { scan, address };
 
     let mut addresses = Vec::with_capacity(unscanned.len());
     for (_, address) in &unscanned {
@@ -117,18 +106,9 @@ fn completed_scan(tx: &Tx<'_>, follower: i64) -> Stored<Option<u64>> {
     Ok(query_value(tx, select, named![follower])?.map(unsigned))
 }
 
-/// Returns the position at which a follower's last part ended.
-fn position(tx: &Tx<'_>, follower: i64) -> Stored<ScanPosition> {
-    let select = "SELECT scan, address FROM coin_scan WHERE follower = :follower";
-    match query_one(tx, select, named![follower])? {
-        Some((scan, address)) => Ok(ScanPosition { scan, address }),
-        None => Ok(ScanPosition::default()),
-    }
-}
-
 /// Records that a part was scanned at this height.
 pub(crate) fn finish_part(tx: &Tx<'_>, follower: i64, part: &ScanPart, height: u64) -> Stored<()> {
-    let ScanPosition { scan, address } = &part.end;
+    let (scan, address) = &part.end;
     let upsert = "INSERT INTO coin_scan VALUES (:follower, :scan, :address, :height) \
         ON CONFLICT DO UPDATE SET scan = :scan, address = :address, height = max(height, :height)";
     execute(tx, upsert, named![follower, scan, address, height])

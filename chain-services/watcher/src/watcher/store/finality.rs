@@ -17,7 +17,7 @@ use super::{
     entries::{self, Announcement, UNSIGNED},
     execute, exists, ledger, named, outbox, outflows, query_all, query_value, retries, row_ids,
     unsigned,
-    verdicts::VerdictCache,
+    verdicts::{TransactionVerdict, VerdictCache},
 };
 use crate::watcher::events;
 
@@ -57,37 +57,15 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
     let mut verdicts = VerdictCache::default();
     for (number, body, announcement) in provisional {
         let mut row = entries::decode_row(&body)?;
-        let mut announcement = decode_announcement(announcement.as_deref())?;
+        let announcement = announcement.as_deref().map(serde_json::from_str::<Announcement>);
+        let announcement = announcement.transpose().map_err(storage)?;
 
-        // `Unverified` announces a loss that only reconciliation has found. Usually the endpoints
-        // have missed its transaction, and a verdict on that replaces the alert. A loss that is
-        // marked as unsigned was sent by code at the address. No verdict covers it, so it keeps its
-        // alert.
-        let is_missed_withdrawal =
-            announcement == Some(Announcement::Unverified) && !row.has_mark(UNSIGNED);
-        let mut is_checked = false;
-        if let Some(verdict) = verdicts.get(tx, chain, &row)? {
-            // A final row never changes, so it waits while its kind or its mark may.
-            if verdict.is_open_for(directory, &row) {
-                continue;
-            }
-            is_checked = verdict.has_outflow();
-
-            let is_internal_at_child = row.kind == RowKind::Internal && row.child().is_some();
-            verdict.apply_to(directory, &mut row);
-            if is_internal_at_child && row.is_creditable() {
-                announcement = Some(Announcement::Confirmed);
-            } else if is_internal_at_child && verdict.has_deposit_for(&row) {
-                announcement = Some(Announcement::Internal);
-            }
+        // A final row never changes, so it waits while its kind or its mark may.
+        let verdict = verdicts.get(tx, chain, &row)?;
+        if verdict.is_some_and(|verdict| verdict.is_open_for(directory, &row)) {
+            continue;
         }
-
-        if is_missed_withdrawal && is_checked {
-            // The transaction was checked after all, and has raised any alert itself.
-            announcement = None;
-        } else if is_missed_withdrawal && row.transaction_hash.is_some() {
-            row.marks.push("unverified".to_owned());
-        }
+        let announcement = apply_verdict(directory, verdict, &mut row, announcement);
 
         let update = "UPDATE entry SET state = 'final', kind = :kind, body = :body \
             WHERE number = :number";
@@ -101,8 +79,38 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
     Ok(())
 }
 
-fn decode_announcement(json: Option<&str>) -> Stored<Option<Announcement>> {
-    json.map(serde_json::from_str).transpose().map_err(storage)
+/// Gives a row its final kind and marks, and returns its announcement, which depends on them.
+fn apply_verdict(
+    directory: &Directory,
+    verdict: Option<&TransactionVerdict>,
+    row: &mut Row,
+    mut announcement: Option<Announcement>,
+) -> Option<Announcement> {
+    // `Unverified` announces a loss that only reconciliation has found, usually because the
+    // endpoints have missed its transaction. One that is marked as unsigned was sent by code at the
+    // address instead. No verdict covers that, so it keeps its alert.
+    let is_missed_withdrawal =
+        announcement == Some(Announcement::Unverified) && !row.has_mark(UNSIGNED);
+
+    if let Some(verdict) = verdict {
+        let is_internal_at_child = row.kind == RowKind::Internal && row.child().is_some();
+        verdict.apply_to(directory, row);
+
+        // The transaction was checked after all, and has raised any alert itself.
+        if is_missed_withdrawal && verdict.has_outflow() {
+            return None;
+        }
+        if is_internal_at_child && row.is_creditable() {
+            announcement = Some(Announcement::Confirmed);
+        } else if is_internal_at_child && verdict.has_deposit_for(row) {
+            announcement = Some(Announcement::Internal);
+        }
+    }
+
+    if is_missed_withdrawal && row.transaction_hash.is_some() {
+        row.marks.push("unverified".to_owned());
+    }
+    announcement
 }
 
 /// Queues the event of the final row with this number, and records what follows from it.

@@ -189,9 +189,9 @@ pub(super) fn final_height(tx: &Tx<'_>, follower: i64) -> Stored<u64> {
     Ok(query_value(tx, select, named![follower])?.map_or(0, unsigned))
 }
 
-/// Returns a follower's position. One without a position starts after the ledger's last final
-/// block, or at `start` if there is no ledger.
-pub(crate) fn cursor(tx: &Tx<'_>, follower: i64, start: u64) -> Stored<FollowerCursor> {
+/// Returns a follower's position, after moving it back to any block that it must still report. One
+/// without a position starts after the ledger's last final block, or at `start` without a ledger.
+pub(crate) fn open_cursor(tx: &Tx<'_>, follower: i64, start: u64) -> Stored<FollowerCursor> {
     let select = "SELECT follower.next, ledger.final FROM follower LEFT JOIN ledger USING (chain) \
         WHERE follower.id = :follower";
     let stored: Option<(Option<i64>, Option<i64>)> = query_one(tx, select, named![follower])?;

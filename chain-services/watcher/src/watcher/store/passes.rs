@@ -31,13 +31,20 @@ pub(crate) struct RotationPass {
     pub(crate) assets: PassAssets,
     /// The last booked block when it began, or the lowest height that it has read since.
     pub(crate) start: u64,
-    /// Zero if it has never begun, or if a reorg has replaced a block that it read.
+    /// Zero if the pass [is void](Self::is_void).
     pub(crate) started_ms: u64,
     /// The number of the newest batch of addresses that may have old coins, when it began. A later
     /// batch calls for a new pass.
     pub(crate) scan: u64,
     /// The last address that it has read; `None` once it is complete.
     pub(crate) cursor: Option<String>,
+}
+
+impl RotationPass {
+    /// Returns whether it has never begun, or a reorg has replaced a block that it read.
+    pub(crate) const fn is_void(&self) -> bool {
+        self.started_ms == 0
+    }
 }
 
 /// An address that a pass reads.
@@ -133,7 +140,7 @@ pub(crate) fn save(tx: &Tx<'_>, chain: Chain, pass: &RotationPass, end: u64) -> 
 pub(super) fn rewind(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<()> {
     let values = named![chain, height];
 
-    // Without a start time, a pass that has read a removed block is repeated.
+    // A pass that has read a removed block becomes void, and so is repeated.
     let repeat = "UPDATE rotation SET started_ms = 0 \
         WHERE chain = :chain AND (start > :height OR pending_end > :height)";
     execute(tx, repeat, values)?;

@@ -44,12 +44,15 @@ pub(crate) fn add(tx: &Tx<'_>, requests: &[IndexedRequest]) -> Stored<()> {
     Ok(())
 }
 
-/// Raises the time up to which requests are indexed, and returns it.
-pub(crate) fn indexed_until(tx: &Tx<'_>, at_least_ms: u64) -> Stored<u64> {
+/// Returns the time up to which requests are indexed.
+pub(crate) fn indexed_ms(tx: &Tx<'_>) -> Stored<u64> {
+    Ok(query_value(tx, "SELECT indexed_ms FROM request_index", NO_VALUES)?.map_or(0, unsigned))
+}
+
+pub(crate) fn raise_indexed_ms(tx: &Tx<'_>, at_least_ms: u64) -> Stored<()> {
     let raise = "UPDATE request_index SET indexed_ms = :at_least_ms \
         WHERE indexed_ms < :at_least_ms";
-    execute(tx, raise, named![at_least_ms])?;
-    Ok(query_value(tx, "SELECT indexed_ms FROM request_index", NO_VALUES)?.map_or(0, unsigned))
+    execute(tx, raise, named![at_least_ms])
 }
 
 pub(crate) fn candidates(
@@ -65,13 +68,8 @@ pub(crate) fn candidates(
         WHERE fingerprint = :fingerprint AND key_id = :key_id ORDER BY created_ms DESC";
     for fingerprint in movement.exact.into_iter().chain(movement.partial) {
         for (id, sender, created_ms) in query_all(tx, select, named![fingerprint, key_id])? {
-            let request = IndexedRequest {
-                fingerprint,
-                id,
-                sender,
-                key_id,
-                created_ms: unsigned(created_ms),
-            };
+            let created_ms = unsigned(created_ms);
+            let request = IndexedRequest { fingerprint, id, sender, key_id, created_ms };
 
             // A request for exactly this transaction cannot explain another, so it needs no claim.
             let availability = if movement.exact == Some(fingerprint) {

@@ -43,7 +43,7 @@ fn with_journal(test: impl FnOnce(&Journal<'_>)) {
     migrate(&tx).unwrap();
     let endpoints = ["honest", "liar"].map(|name| (CHAIN, name.to_owned()));
     assert_eq!(followers::register(&tx, &endpoints).unwrap(), [HONEST, LIAR]);
-    let range = addresses::range(&tx, CHAIN, "main", KEY, false, 1).unwrap().id;
+    let range = addresses::open_range(&tx, CHAIN, "main", KEY, false, 1).unwrap().id;
     addresses::add(&tx, CHAIN, range, 1, &[derived(0, OWN.to_string())]).unwrap();
     let policy = include_bytes!("../../../../../examples/policies/tiers.toml");
     let directory = Directory {
@@ -288,13 +288,13 @@ fn addresses_that_may_have_old_coins_are_scanned() {
         // Adds an address, and returns whether it is scanned.
         let extend = |byte: u8, lookahead, old_coin_meanwhile: Option<u8>| {
             let StoredRange { id: range, used, .. } =
-                addresses::range(tx, CHAIN, "main", KEY, false, lookahead).unwrap();
+                addresses::open_range(tx, CHAIN, "main", KEY, false, lookahead).unwrap();
             let added = [derived(byte.into(), text(byte))];
             addresses::add(tx, CHAIN, range, byte.into(), &added).unwrap();
             if let Some(byte) = old_coin_meanwhile {
                 addresses::mark_used(tx, CHAIN, &text(byte), DepositAge::Old).unwrap();
             }
-            addresses::complete(tx, range, used).unwrap();
+            addresses::require_no_scan(tx, range, used).unwrap();
             scan(HONEST) == 1
         };
         assert!(extend(2, 1, None));
@@ -305,7 +305,7 @@ fn addresses_that_may_have_old_coins_are_scanned() {
         assert!(extend(5, 2, None) && !extend(6, 2, None), "after a rise of the lookahead");
         assert!(!extend(7, 2, Some(6)) && extend(8, 2, None), "after a coin found meanwhile");
         assert_eq!(scan(LIAR), 8, "a new endpoint scans all");
-        let range = addresses::range(tx, CHAIN, "main", KEY, false, 2).unwrap().id;
+        let range = addresses::open_range(tx, CHAIN, "main", KEY, false, 2).unwrap().id;
         addresses::require_scan(tx, range).unwrap();
         assert!(extend(9, 2, None), "after the policy has enlarged the range");
         for (ignored, scanned) in [("ho", 0), ("hot", 0), ("hot", 0), ("other", 9)] {
@@ -438,7 +438,7 @@ fn the_outflows_of_a_removed_chain_hide_no_others() {
 fn a_wallet_keeps_its_first_key_until_the_operator_allows_another() {
     with_journal(|journal| {
         let is_pinned = |key: u8, may_change| {
-            addresses::has_pinned_key(&journal.tx, "hot", &[key], may_change).unwrap()
+            addresses::pin_key(&journal.tx, "hot", &[key], may_change).unwrap()
         };
         assert!(is_pinned(1, false) && !is_pinned(2, false) && is_pinned(1, false));
         assert!(is_pinned(2, true) && is_pinned(2, false) && !is_pinned(1, false));
@@ -554,7 +554,7 @@ fn new_endpoints_read_the_movements_that_await_finality_again() {
             let movements = if is_reorg { vec![&new] } else { vec![&old, &deposit] };
             let names = ["a", "b"].map(|it| (CHAIN, it.into()));
             for follower in followers::register(&journal.tx, &names).unwrap() {
-                assert_eq!(followers::cursor(&journal.tx, follower, 9).unwrap().next, 5);
+                assert_eq!(followers::open_cursor(&journal.tx, follower, 9).unwrap().next, 5);
                 journal.add(follower, 5, &movements);
                 journal.add(follower, 6, &[]);
             }
@@ -599,7 +599,7 @@ fn a_released_journal_keeps_its_position_and_gains_stalls_and_scans() {
         migrate(&tx).unwrap();
         let follower = followers::register(&tx, &[(CHAIN, endpoint.into())]).unwrap()[0];
         let (stalls, scans) = (stalls::load(&tx).unwrap(), approvals::load(&tx, CHAIN).unwrap());
-        (followers::cursor(&tx, follower, 0).unwrap().next, stalls.len(), scans.len())
+        (followers::open_cursor(&tx, follower, 0).unwrap().next, stalls.len(), scans.len())
     };
     assert_eq!(start("old"), (7, 0, 0));
     stalls::save(&tx, &[1].into()).unwrap();

@@ -100,7 +100,7 @@ impl TransactionVerdict {
 
     /// Sets the kind of a row of a transfer to the deposit address with this account.
     fn classify(&self, directory: &Directory, account: &str, row: &mut Row) {
-        if self.names(directory, account) {
+        if self.is_named_recipient(directory, account) {
             if directory.chain.family() != Family::Bitcoin
                 && Asset::parse(&row.asset) == Ok(Asset::Native)
                 && self.parsed_selector().is_some_and(|selector| selector.child.is_none())
@@ -119,7 +119,7 @@ impl TransactionVerdict {
     }
 
     /// Returns whether the request names the deposit address with this account as its recipient.
-    fn names(&self, directory: &Directory, account: &str) -> bool {
+    fn is_named_recipient(&self, directory: &Directory, account: &str) -> bool {
         let Some(selector) = self.parsed_selector() else { return false };
         let Ok(paid) = WalletSelector::parse(account) else { return false };
 

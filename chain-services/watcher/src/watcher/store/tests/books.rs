@@ -307,7 +307,7 @@ fn a_coinbase_output_is_confirmed_when_mature_even_after_a_lost_journal() {
 
     let books = Books::open(second.as_mut().unwrap(), chain);
     books.import(&page);
-    assert_eq!(followers::cursor(&books.tx, 1, 500).unwrap().next, 11);
+    assert_eq!(followers::open_cursor(&books.tx, 1, 500).unwrap().next, 11);
     // Bitcoin Core lets block 110 spend the coinbase of block 10.
     let last = u64::from(COINBASE_MATURITY).saturating_add(9);
     books.mine(&ALL, 11..=last.saturating_add(1));
@@ -373,7 +373,7 @@ fn blocks_that_an_earlier_release_has_read_are_read_again() {
     let books = Books::open(&mut connection, CHAIN);
     books.mine(&ALL, 10..=14);
     books.tx.execute("UPDATE follower SET next = 40 WHERE id = 1", []).unwrap();
-    assert_eq!(ALL.map(|it| followers::cursor(&books.tx, it, 0).unwrap().next), [15; 3]);
+    assert_eq!(ALL.map(|it| followers::open_cursor(&books.tx, it, 0).unwrap().next), [15; 3]);
 }
 
 #[test]
@@ -406,7 +406,7 @@ fn a_block_that_an_earlier_release_has_orphaned_is_not_booked() {
     followers::forget_stale_reports(&books.tx).unwrap();
     agreement::advance(&books.tx, &books.directory, NOW_MS).unwrap();
     assert_eq!((books.seal().rows, books.balance()), (Vec::new(), "0".to_owned()));
-    assert_eq!(ALL.map(|it| followers::cursor(&books.tx, it, 0).unwrap().next), [13; 3]);
+    assert_eq!(ALL.map(|it| followers::open_cursor(&books.tx, it, 0).unwrap().next), [13; 3]);
 }
 
 #[test]
@@ -415,7 +415,7 @@ fn an_endpoint_that_started_later_reads_the_first_blocks_too() {
     let books = Books::open(&mut connection, CHAIN);
     books.mine(&[3], 12..=12);
     books.mine(&[1, 2], 10..=11);
-    assert_eq!(ALL.map(|it| followers::cursor(&books.tx, it, 0).unwrap().next), [12, 12, 10]);
+    assert_eq!(ALL.map(|it| followers::open_cursor(&books.tx, it, 0).unwrap().next), [12, 12, 10]);
 }
 
 #[test]
@@ -485,7 +485,7 @@ fn a_pruned_outflow_is_not_evaluated_again_when_its_block_is() {
         Block { movements, ..block(height, &[]) }
     };
     let new = followers::register(&books.tx, &[(CHAIN, "archive".to_owned())]).unwrap();
-    assert_eq!(followers::cursor(&books.tx, new[0], 0).unwrap().next, 11);
+    assert_eq!(followers::open_cursor(&books.tx, new[0], 0).unwrap().next, 11);
     (11..=18).for_each(|height| books.report(&new, &outflow(height)));
     let new = outflows::due(&books.tx, MovementState::New, NOW_MS).unwrap();
     assert_eq!(Vec::from_iter(new.iter().map(|it| it.height)), [18]);
@@ -499,7 +499,7 @@ fn the_books_continue_after_skipped_blocks() {
     books.report(&ALL, &paid(13, &deposit("not final", CUSTOMER)));
     let extent = ledger::extent(&books.tx, CHAIN).unwrap().unwrap();
     skip::skip_to(&books.tx, CHAIN, extent, 500).unwrap();
-    let cursor = followers::cursor(&books.tx, 1, 0).unwrap();
+    let cursor = followers::open_cursor(&books.tx, 1, 0).unwrap();
     assert_eq!((cursor.next, cursor.tip, books.seal().chains[0].block), (500, None, 499));
     books.report(&ALL, &Block { hash: "orphan".to_owned(), ..block(500, &[]) });
     for follower in ALL {
