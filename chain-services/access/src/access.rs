@@ -41,9 +41,6 @@ impl ChainAccess {
     }
 
     /// Uses these URLs. Where a chain has several, most must agree.
-    ///
-    /// # Errors
-    /// A URL is invalid.
     pub fn from_urls(urls: &[(Chain, String)]) -> Result<Self, ChainError> {
         let mut by_chain: BTreeMap<Chain, Vec<String>> = BTreeMap::new();
         for (chain, url) in urls {
@@ -59,7 +56,6 @@ impl ChainAccess {
     }
 
     /// Returns whether it has endpoints for a chain.
-    #[must_use]
     pub fn has(&self, chain: Chain) -> bool {
         self.0.iter().any(|settings| settings.chain == chain)
     }

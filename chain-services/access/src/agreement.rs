@@ -32,22 +32,23 @@ where
 fn combine(views: &[&Progress], quorum: usize) -> Progress {
     let payments: Vec<&Inclusion> = views.iter().filter_map(|view| payment_of(view)).collect();
 
-    // The candidates, from the most advanced one down.
-    let mut claims = Vec::new();
+    // From the most advanced one down.
+    let mut candidates = Vec::new();
     for &view in views {
         match view {
-            Progress::Final(_) => claims.push(view.clone()),
+            Progress::Final(_) => candidates.push(view.clone()),
             // A payment that even one endpoint sees rules out `Unpaid`, which invites a second payment.
-            Progress::Unpaid(..) if payments.is_empty() => claims.push(view.clone()),
+            Progress::Unpaid(..) if payments.is_empty() => candidates.push(view.clone()),
             _ => {}
         }
     }
-    claims.extend(payments.into_iter().cloned().map(Progress::Included));
-    claims.push(Progress::Used);
+    candidates.extend(payments.into_iter().cloned().map(Progress::Included));
+    candidates.push(Progress::Used);
 
-    let is_supported =
-        |claim: &Progress| views.iter().filter(|view| supports(view, claim)).count() >= quorum;
-    claims.into_iter().find(is_supported).unwrap_or(Progress::Pending)
+    let is_supported = |candidate: &Progress| {
+        views.iter().filter(|view| supports(view, candidate)).count() >= quorum
+    };
+    candidates.into_iter().find(is_supported).unwrap_or(Progress::Pending)
 }
 
 const fn payment_of(view: &Progress) -> Option<&Inclusion> {
@@ -57,8 +58,8 @@ const fn payment_of(view: &Progress) -> Option<&Inclusion> {
     }
 }
 
-fn supports(view: &Progress, claim: &Progress) -> bool {
-    match (view, claim) {
+fn supports(view: &Progress, candidate: &Progress) -> bool {
+    match (view, candidate) {
         (Progress::Final(seen), Progress::Final(claimed))
         | (Progress::Final(seen) | Progress::Included(seen), Progress::Included(claimed)) => {
             seen == claimed
@@ -74,15 +75,13 @@ fn supports(view: &Progress, claim: &Progress) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quorate_policy::amount::Amount;
-
     use super::*;
     use crate::driver::Problem;
 
     #[test]
     fn no_single_endpoint_decides() {
         use Progress::{Final, Included, Pending, Used};
-        let at = |block| Inclusion { hash: String::new(), block, fee: Amount::ZERO };
+        let at = Inclusion::without_transaction;
         let unpaid = |block| Progress::Unpaid(Problem::Expired, at(block));
         for (views, expected) in [
             ([Final(at(1)), Pending, Pending], Pending),

@@ -22,7 +22,7 @@ pub struct Directory {
     pub accounts: Arc<HashMap<Address, String>>,
     /// The tokens that the policy trusts.
     pub tokens: BTreeSet<Asset>,
-    /// The number of the newest addresses that may have coins from before they were watched.
+    /// It rises whenever addresses are added that may have coins from before they were watched.
     pub last_scan: u64,
     /// The active policy.
     pub policy: Arc<Document>,

@@ -2,6 +2,10 @@
 //!
 //! The core owns the journal, signing, broadcasting and reports. A driver reads the chain and
 //! builds unsigned transactions. It keeps only caches, so a restart loses nothing.
+//!
+//! An *attempt* is one transaction that the nodes are asked to sign. A *round* is a transfer's
+//! attempts that share a *conflict key*, such as a nonce or a coin, so that at most one of them can
+//! pay. In each *step*, the core has a driver inspect an account's open rounds and then plan.
 
 use std::{sync::Arc, time::Duration};
 
@@ -181,8 +185,8 @@ pub struct Job {
     pub is_unsignable: bool,
     /// Whether the nodes may have signed attempts for which a restored coordinator has no signature.
     pub has_lost_signature: bool,
-    /// Whether it was relearnt after a restore, and keeps its conflict key while it waits for its
-    /// repetition or for lost approvals.
+    /// Whether it is relearnt, that is, recovered from the nodes after the coordinator's restore,
+    /// and keeps its conflict key while it waits for its repetition or for lost approvals.
     pub is_on_hold: bool,
     /// The conflict key that the first attempt has fixed.
     pub conflict_key: Option<Digest>,
@@ -301,7 +305,7 @@ pub enum Progress {
     /// Paid in a final block, by agreement of the endpoints.
     Final(Inclusion),
     /// Unpaid with the conflict key used up or expired at a final block, by agreement of the
-    /// endpoints. The hash may be empty.
+    /// endpoints. After an expiry, the hash is empty.
     Unpaid(Problem, Inclusion),
 }
 
@@ -316,7 +320,14 @@ pub struct Inclusion {
     pub fee: Amount,
 }
 
-/// The reason that a transfer is blocked or unpaid.
+impl Inclusion {
+    /// Names only the final block that proves an expiry. Reports state that with an empty hash.
+    pub(crate) const fn without_transaction(block: u64) -> Self {
+        Self { hash: String::new(), block, fee: Amount::ZERO }
+    }
+}
+
+/// The kind of cause for which a transfer is blocked or unpaid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Problem {
     /// The sender cannot pay the fee.

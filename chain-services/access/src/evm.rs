@@ -87,12 +87,13 @@ impl EvmDriver {
         let head = match self.last_head {
             Some((head, at)) if head.height == height && at.elapsed() < self.nonce_lifetime => head,
             _ => {
-                let head = AccountHead { height, mined: self.reader.nonce(height.into()).await? };
+                let head =
+                    AccountHead { height, next_nonce: self.reader.nonce(height.into()).await? };
                 self.last_head = Some((head, Instant::now()));
                 head
             }
         };
-        if head.mined < self.final_nonces {
+        if head.next_nonce < self.final_nonces {
             let message = "the RPC endpoints are behind a block that was final".to_owned();
             return Err(RpcError::Unavailable(message));
         }
@@ -114,7 +115,7 @@ impl EvmDriver {
 
         let progress = |job| match (self.receipts.progress(job), self.sender.nonce_of(job)) {
             (Some(progress), _) => progress,
-            (None, Some(nonce)) if nonce < head.mined => Progress::Used,
+            (None, Some(nonce)) if nonce < head.next_nonce => Progress::Used,
             (None, _) => Progress::Pending,
         };
         Ok(jobs.iter().map(progress).collect())

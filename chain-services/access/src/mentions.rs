@@ -1,4 +1,5 @@
-//! Finds watched addresses of 20 bytes in call data and events, at any offset.
+//! Finds watched addresses of 20 bytes in call data and events, at any offset. Such a
+//! *mention* is a hint that a contract may have paid the address.
 
 use std::{
     collections::{BTreeSet, HashMap},

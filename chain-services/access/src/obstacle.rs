@@ -7,12 +7,14 @@ use crate::{
     rpc::RpcError,
 };
 
-/// A problem that blocks one or more jobs.
+/// A [`Problem`] with its details. Reporting it for a job adds a [`Blocked`] entry to the plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Obstacle {
     pub(crate) problem: Problem,
     /// The cause and the next step.
     pub(crate) detail: String,
+    /// The amount of the coin that would remove it. Only the EVM driver states one.
+    pub(crate) top_up: Option<Amount>,
 }
 
 impl Obstacle {
@@ -25,16 +27,17 @@ impl Obstacle {
     }
 
     pub(crate) fn new(problem: Problem, detail: impl Into<String>) -> Self {
-        Self { problem, detail: detail.into() }
+        Self { problem, detail: detail.into(), top_up: None }
     }
 
     /// Lists the job as blocked.
     pub(crate) fn report(&self, job: &Job, plan: &mut Plan) {
-        plan.blocked.push(Blocked {
-            id: job.id,
-            problem: self.problem,
-            detail: self.detail.clone(),
-        });
+        let detail = self.detail.clone();
+        plan.blocked.push(Blocked { id: job.id, problem: self.problem, detail });
+        if let Some(top_up) = self.top_up {
+            plan.top_up.get_or_insert(top_up);
+            plan.unfunded.push(job.id);
+        }
     }
 
     pub(crate) fn report_all<'a>(&self, jobs: impl IntoIterator<Item = &'a Job>, plan: &mut Plan) {

@@ -42,7 +42,7 @@ pub type IdentityCheck = fn(Endpoint, Chain) -> BoxFuture<'static, Result<bool, 
 /// not compiled again for each caller.
 type Query<'a, T> = dyn Fn(Endpoint) -> BoxFuture<'a, Result<T, RpcError>> + Sync + 'a;
 
-/// The value of further answers to a query.
+/// Whether a query needs further answers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Tally {
     /// More are needed.
@@ -215,7 +215,8 @@ impl Endpoints {
         values.pop().ok_or_else(|| too_few(0, self.quorum, errors))
     }
 
-    /// Asks all endpoints, until `tally` says that the answers suffice.
+    /// Asks all endpoints, until `tally` says that the answers suffice. The answers go into a
+    /// shared list, so that [`Self::ask_all`] is not compiled again for each of their types.
     async fn collect<T: Send>(
         &self,
         ask: &Query<'_, T>,
@@ -237,19 +238,20 @@ impl Endpoints {
     async fn ask_all(
         &self,
         ask: &Query<'_, ()>,
-        count: &(dyn Fn() -> Tally + Sync),
+        current_tally: &(dyn Fn() -> Tally + Sync),
     ) -> Vec<RpcError> {
         let mut pending = FuturesUnordered::new();
-        let mut silent = BTreeMap::new();
+        let mut unanswered = BTreeMap::new();
         for (index, endpoint) in self.all.iter().map(Endpoint::for_query).enumerate() {
-            silent.insert(index, endpoint.clone());
-            pending.push(async move { (index, ask_repeatedly(endpoint, ask, count).await) });
+            unanswered.insert(index, endpoint.clone());
+            let answer = ask_repeatedly(endpoint, ask, current_tally);
+            pending.push(async move { (index, answer.await) });
         }
 
         let mut errors = Vec::new();
         let mut deadline = None;
         loop {
-            let tally = count();
+            let tally = current_tally();
             if deadline.is_none() && tally != Tally::Short {
                 deadline = Instant::now().checked_add(GRACE);
             }
@@ -261,7 +263,9 @@ impl Endpoints {
             let next = match deadline {
                 Some(deadline) => {
                     let next = poll_fn(|context| match pending.poll_next_unpin(context) {
-                        Poll::Pending if silent.values().all(is_dispensable) => Poll::Ready(None),
+                        Poll::Pending if unanswered.values().all(is_dispensable) => {
+                            Poll::Ready(None)
+                        }
                         next => next,
                     });
                     timeout_at(deadline, next).await.ok().flatten()
@@ -270,13 +274,13 @@ impl Endpoints {
             };
 
             let Some((index, answer)) = next else { break };
-            silent.remove(&index);
+            unanswered.remove(&index);
             if let Err(error) = answer {
                 errors.push(error);
             }
         }
 
-        errors.extend(silent.values().map(|endpoint| {
+        errors.extend(unanswered.values().map(|endpoint| {
             if endpoint.queueing().has_waited() {
                 RpcError::RateLimited(format!("{}: queued behind other calls", endpoint.name()))
             } else {
@@ -309,14 +313,14 @@ impl Endpoints {
 async fn ask_repeatedly(
     endpoint: Endpoint,
     ask: &Query<'_, ()>,
-    count: &(dyn Fn() -> Tally + Sync),
+    current_tally: &(dyn Fn() -> Tally + Sync),
 ) -> Result<(), RpcError> {
     // A node can answer a second broadcast as a duplicate, which would hide its rejection.
     let limit = if endpoint.priority() == Priority::Broadcast { 0 } else { REPEATS };
     for _ in 0..limit {
         match checked(endpoint.clone(), ask).await {
             Err(RpcError::Rejected { class: ErrorClass::Unavailable, .. })
-                if count() == Tally::Short => {}
+                if current_tally() == Tally::Short => {}
             answer => return answer,
         }
     }

@@ -170,6 +170,7 @@ fn read_chain(
     let cancel_after = duration("cancel_after", DEFAULT_CANCEL_MS, 100, DAY_MS);
     let batch_wait = duration("batch_wait", 0, 0, DAY_MS);
 
+    // A default of zero that is below the minimum stands for a missing key.
     let mut integer = |key, default, min, max| reader.integer(table, key, Some(default), min, max);
     let max_in_flight = integer("max_in_flight", DEFAULT_IN_FLIGHT.into(), 1, 1024);
     let max_batch = integer("max_batch", MAX_CLAIMS.into(), 1, MAX_CLAIMS.into());

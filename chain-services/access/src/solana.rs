@@ -1,7 +1,8 @@
 //! The Solana driver.
 //!
-//! Every attempt of a transfer first creates the same marker account, so at most one succeeds. A
-//! new attempt is therefore safe at any time, and the driver waits for expiry only to save fees.
+//! A transfer's *marker* is an account whose address follows from the sender and the transfer. Every
+//! attempt first creates it, so at most one succeeds. A new attempt is therefore safe at any time,
+//! and the driver waits for expiry only to save fees.
 
 mod balances;
 mod blocks;
@@ -113,7 +114,7 @@ impl SolanaDriver {
 
         let due = &Vec::from_iter(jobs.iter().filter(|job| is_due(job)).cloned());
         let view =
-            |endpoint: Endpoint| async move { progress::view(&endpoint, self.sender, due).await };
+            |endpoint: Endpoint| async move { progress::read(&endpoint, self.sender, due).await };
         let mut read = agreed_progress(&self.account.endpoints, due.len(), view).await?.into_iter();
 
         let mut all = Vec::new();
@@ -174,6 +175,11 @@ impl Driver for SolanaDriver {
 
 fn marker_of(job: &Job) -> Marker {
     legacy_marker(job).unwrap_or_else(|| Marker::of(&job.transfer))
+}
+
+/// Only a sender of another family has no marker address, so a driver never gets the fallback.
+fn marker_address(job: &Job, sender: Address) -> Address {
+    marker_of(job).address(sender).unwrap_or(sender)
 }
 
 /// Returns the marker of a later round that an older build has started. Such a round is only

@@ -1,7 +1,8 @@
 //! The Tron driver.
 //!
 //! Tron has no nonce, so a round has exactly one transaction, which is sent until it is in a block
-//! or has expired. It is built here; nothing that an endpoint builds is ever signed.
+//! or has expired. It is built here; nothing that an endpoint builds is ever signed. Tron calls
+//! a final block *solidified*.
 
 mod balances;
 mod blocks;

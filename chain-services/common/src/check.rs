@@ -34,6 +34,9 @@ use crate::{
     settings::{Config, WatchSettings},
 };
 
+/// The detail of a check that has passed, or of one that has failed.
+type Finding = Result<String, String>;
+
 /// The result of one check.
 #[derive(Debug, serde::Serialize)]
 pub struct Check {
@@ -52,17 +55,15 @@ pub struct Check {
 }
 
 impl Check {
-    fn new(name: impl Into<String>, result: Result<String, String>) -> Self {
+    fn new(name: impl Into<String>, result: Finding) -> Self {
         let ok = result.is_ok();
         let (Ok(detail) | Err(detail)) = result;
         Self { name: name.into(), ok, detail, capabilities: Vec::new(), calls_per_day: None }
     }
 }
 
-/// Checks the endpoints, the coordinator, the public keys and each wallet.
-///
-/// # Errors
-/// [`RunError::Config`] if a CA file cannot be read.
+/// Checks the endpoints, the coordinator, the public keys and each wallet. Fails only if a CA file
+/// cannot be read.
 pub fn check(
     config: &Config,
     key: [u8; 32],
@@ -191,7 +192,7 @@ fn check_books(
 }
 
 /// A service cannot verify what a node signs that its cluster file lacks.
-async fn check_cluster_file(client: &Client, policy: &Document) -> Result<String, String> {
+async fn check_cluster_file(client: &Client, policy: &Document) -> Finding {
     let reported = client.cluster_info().await.map_err(|error| error.to_string())?;
     for index in reported.nodes.iter().filter_map(|node| u16::try_from(node.index).ok()) {
         if client.cluster().node(index).is_none() && !policy.retired_nodes().contains(&index) {
@@ -203,7 +204,7 @@ async fn check_cluster_file(client: &Client, policy: &Document) -> Result<String
     Ok("has every node that the coordinator reports".to_owned())
 }
 
-fn check_key(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, String> {
+fn check_key(policy: &Document, id: &str, key: [u8; 32]) -> Finding {
     match (relayer_key(policy, id), observer_key(policy, id)) {
         (Some(known), _) if known == key => Ok(format!("the policy names relayer {id}")),
         (_, Some(known)) if known == key => Ok(format!("the policy names observer {id}")),
@@ -214,7 +215,7 @@ fn check_key(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, Strin
     }
 }
 
-fn check_guardian(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, String> {
+fn check_guardian(policy: &Document, id: &str, key: [u8; 32]) -> Finding {
     if policy.guardian_key(id) == Some(key) {
         return Ok(format!("the policy names guardian {id}"));
     }
@@ -251,20 +252,17 @@ async fn check_watched(client: &Client, chains: &Chains, settings: &WatchSetting
     wallets.into_iter().map(check).collect()
 }
 
-fn check_top_up(policy: &Document, initiator: &str, key: [u8; 32]) -> Result<String, String> {
-    if policy.initiator_keys(initiator).contains(&key) {
-        return if is_top_up_machine(policy, initiator) {
-            Ok(format!("the policy names machine {initiator}, for top-ups only"))
-        } else {
-            Err(format!(
-                "machine {initiator} can initiate any request; set its top_ups_only = true"
-            ))
-        };
+fn check_top_up(policy: &Document, initiator: &str, key: [u8; 32]) -> Finding {
+    if !policy.initiator_keys(initiator).contains(&key) {
+        let key = hex::encode(key);
+        Err(format!(
+            "the policy has no machine {initiator} with this key; add one with key = \"{key}\""
+        ))
+    } else if is_top_up_machine(policy, initiator) {
+        Ok(format!("the policy names machine {initiator}, for top-ups only"))
+    } else {
+        Err(format!("machine {initiator} can initiate any request; set its top_ups_only = true"))
     }
-    let key = hex::encode(key);
-    Err(format!(
-        "the policy has no machine {initiator} with this key; add one with key = \"{key}\""
-    ))
 }
 
 async fn check_wallet(
@@ -272,7 +270,7 @@ async fn check_wallet(
     chains: &Chains,
     policy: &Document,
     wallet: &str,
-) -> Result<String, String> {
+) -> Finding {
     let mut open = chains.open(client, wallet).await?;
     let balance = open.driver.balance(&Asset::Native).await;
     let (amount, block) = balance.map_err(|error| error.to_string())?;
@@ -297,7 +295,7 @@ async fn check_wallet(
 
 /// Compares a wallet's default fee cap with the fee of a token transfer. A wallet that pays no
 /// tokens passes in any case.
-fn check_fee_cap(policy: &Document, wallet: &str, fee: Amount) -> Result<String, String> {
+fn check_fee_cap(policy: &Document, wallet: &str, fee: Amount) -> Finding {
     let wallet = policy_wallet(policy, wallet).map_err(|error| error.to_string())?;
     let cap = default_fee_cap(wallet);
     let units = Units::of_chain(policy, wallet.chain);

@@ -229,7 +229,7 @@ impl Cluster {
     pub async fn sign(&self, attempt: &SignedIntent) -> Result<Vec<u8>, AttemptRefusal> {
         let request = async || {
             let prepared = Prepared::from_bytes(&attempt.encode())?;
-            let _turn = self.signing.acquire().await;
+            let _permit = self.signing.acquire().await;
             let status = self.client.submit(&prepared).await?;
             if status.state.has_ended() {
                 self.client.accept(status).await

@@ -137,6 +137,6 @@ impl Database {
 }
 
 /// Converts a number for SQLite, whose integers are signed. It saturates.
-pub fn integer(ms: u64) -> i64 {
-    i64::try_from(ms).unwrap_or(i64::MAX)
+pub fn integer(number: u64) -> i64 {
+    i64::try_from(number).unwrap_or(i64::MAX)
 }

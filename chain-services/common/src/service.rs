@@ -33,7 +33,6 @@ pub enum RunError {
 
 impl RunError {
     /// Returns whether a restart would fail in the same way.
-    #[must_use]
     pub const fn is_permanent(&self) -> bool {
         matches!(
             self,

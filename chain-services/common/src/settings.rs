@@ -46,7 +46,6 @@ pub struct Config {
 
 impl Config {
     /// Parses a configuration and reads its endpoints' secret files. Returns all problems.
-    #[must_use]
     pub fn examine_text(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
         let mut reader = Reader::new(text);
         let config = Self::read(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));

@@ -78,12 +78,8 @@ impl BitcoinBlocks {
     pub async fn head(&self) -> Result<Head, RpcError> {
         let tip = self.node.tip().await?;
         let final_height = tip.height.saturating_add(1).saturating_sub(self.confirmations);
-        Ok(Head {
-            height: tip.height,
-            hash: Some(tip.hash.to_string()),
-            final_height,
-            finality: FinalityBasis::Depth,
-        })
+        let hash = Some(tip.hash.to_string());
+        Ok(Head { height: tip.height, hash, final_height, finality: FinalityBasis::Depth })
     }
 
     /// Looks up the unspent coins of addresses in one call. Also returns the height of the scan.
@@ -179,10 +175,7 @@ impl BitcoinBlock {
                 address_of(directory.chain, &script).is_some_and(|owner| directory.has(owner))
             }
             // A Taproot key spend starts with its signature.
-            None => input
-                .witness
-                .nth(0)
-                .is_some_and(|signature| signature.len() >= SCHNORR_SIGNATURE_SIZE),
+            None => input.witness.nth(0).is_some_and(|item| item.len() >= SCHNORR_SIGNATURE_SIZE),
         };
         let mut candidates = self.inputs().filter(may_be_watched);
         candidates.any(|input| !known.contains_key(&input.previous_output.to_string()))

@@ -51,7 +51,7 @@ pub async fn read(endpoints: Endpoints, addresses: &[Address]) -> Result<Snapsho
 /// Checks that each coin existed at the block: it was created by then, and is either still unspent
 /// or was spent in a later block.
 pub async fn compare(endpoints: Endpoints, snapshot: &Snapshot) -> Result<Comparison, RpcError> {
-    let node = Node::new(endpoints.clone());
+    let node = Node::new(endpoints);
     let block = snapshot.block;
     let newest_block = node.tip().await?.height;
     let hash = if block <= newest_block { Some(node.hash_at(block).await?) } else { None };
@@ -64,7 +64,7 @@ pub async fn compare(endpoints: Endpoints, snapshot: &Snapshot) -> Result<Compar
     for (address, holdings) in &snapshot.accounts {
         coins.extend(holdings.coins.iter().map(|coin| (*address, *coin)));
     }
-    let checks: Vec<_> = coins.iter().map(|coin| coin_state(&node, &endpoints, *coin)).collect();
+    let checks: Vec<_> = coins.iter().map(|coin| coin_state(&node, *coin)).collect();
     let states: Vec<CoinState> = stream::iter(checks).buffered(CONCURRENCY).try_collect().await?;
 
     let mut mismatches = Vec::new();
@@ -96,11 +96,7 @@ pub async fn compare(endpoints: Endpoints, snapshot: &Snapshot) -> Result<Compar
     Ok(Comparison { newest_block, mismatches })
 }
 
-async fn coin_state(
-    node: &Node,
-    endpoints: &Endpoints,
-    (address, coin): (Address, Utxo),
-) -> Result<CoinState, RpcError> {
+async fn coin_state(node: &Node, (address, coin): (Address, Utxo)) -> Result<CoinState, RpcError> {
     let pays = |output: TxOut| {
         output.value.to_sat() == coin.value && Some(output.script_pubkey) == script_of(&address)
     };
@@ -108,10 +104,11 @@ async fn coin_state(
         return Ok(CoinState::Missing);
     }
     let params = &json!([coin.outpoint.txid.to_string(), coin.outpoint.vout, false]);
-    let is_unspent = |endpoint: Endpoint| async move {
+    let ask = |endpoint: Endpoint| async move {
         Ok(endpoint.call::<Option<IgnoredAny>>("gettxout", params.clone()).await?.is_some())
     };
-    Ok(if endpoints.ranked(is_unspent).await? { CoinState::Unspent } else { CoinState::Spent })
+    let is_unspent = node.endpoints().ranked(ask).await?;
+    Ok(if is_unspent { CoinState::Unspent } else { CoinState::Spent })
 }
 
 /// Returns `None` if the block at the coin's height does not create it.

@@ -129,9 +129,9 @@ impl Node {
     }
 
     pub(super) async fn height(&self) -> Result<u64, RpcError> {
-        self.0
-            .ranked(|endpoint| async move { endpoint.call("getblockcount", json!([])).await })
-            .await
+        let ask =
+            |endpoint: Endpoint| async move { endpoint.call("getblockcount", json!([])).await };
+        self.0.ranked(ask).await
     }
 
     /// Returns the highest block that a quorum of endpoints has.
@@ -191,12 +191,10 @@ impl Node {
     /// Returns whether a quorum has the coin at this depth, mature and unspent in the mempool.
     pub(super) async fn is_spendable(&self, coin: Coin, depth: u64) -> Result<bool, RpcError> {
         let check = |endpoint: Endpoint| async move {
-            Ok(unspent(&endpoint, coin.outpoint, Spends::WithMempool).await?.is_some_and(
-                |output| {
-                    let depth = if output.coinbase { COINBASE_MATURITY } else { depth };
-                    output.confirmations >= depth && satoshi(output.value) == Some(coin.value)
-                },
-            ))
+            let output = unspent(&endpoint, coin.outpoint, Spends::WithMempool).await?;
+            let Some(output) = output else { return Ok(false) };
+            let depth = if output.coinbase { COINBASE_MATURITY } else { depth };
+            Ok(output.confirmations >= depth && satoshi(output.value) == Some(coin.value))
         };
         self.0.ranked(check).await
     }

@@ -1,4 +1,5 @@
-//! Decides which batches to start, to replace and to cancel.
+//! Decides which batches to start, to replace and to cancel. A *batch* is the transfers that one
+//! transaction pays. Its conflict key is the first coin that it spends.
 
 mod amounts;
 mod consolidation;
@@ -45,7 +46,7 @@ pub(super) struct PlannerState {
     /// The time since which new transfers have waited for a batch.
     waiting_since: Option<MonotonicTime>,
     /// The transfers whose wait is over and that have no attempt yet.
-    overdue: BTreeSet<Digest>,
+    done_waiting: BTreeSet<Digest>,
     /// The height at which each unconfirmed attempt was first seen.
     first_heights: BTreeMap<Digest, u64>,
     /// The sizes of the transactions that created coins, so that no step downloads them in vain.
@@ -261,11 +262,8 @@ impl BitcoinDriver {
         let batch = |jobs: Vec<&'a Job>| {
             let key = conflict_outpoint(self.account.chain, jobs.first()?)?;
             // The jobs of a batch share their attempts.
-            let records: BTreeMap<Digest, &AttemptRecord> = jobs
-                .iter()
-                .flat_map(|job| &job.attempts)
-                .map(|record| (record.id, record.as_ref()))
-                .collect();
+            let records = jobs.iter().flat_map(|job| &job.attempts);
+            let records = BTreeMap::from_iter(records.map(|record| (record.id, record.as_ref())));
             let mut attempts: Vec<_> = records.into_values().filter_map(Attempt::parse).collect();
 
             let cancellations =
@@ -285,14 +283,14 @@ impl BitcoinDriver {
 
         let state = &mut self.planner;
         let settings = &self.account.settings;
-        let new = jobs.iter().filter(|job| !state.overdue.contains(&job.id)).count();
+        let new = jobs.iter().filter(|job| !state.done_waiting.contains(&job.id)).count();
         let since = state.waiting_since.take().unwrap_or(work.monotonic_now);
         let has_waited = work.monotonic_now.ms_since(since) >= to_ms(settings.batch_wait);
         if new > 0 && new < settings.max_batch && !has_waited {
             state.waiting_since = Some(since);
-            jobs.retain(|job| state.overdue.contains(&job.id));
+            jobs.retain(|job| state.done_waiting.contains(&job.id));
         }
-        state.overdue = jobs.iter().map(|job| job.id).collect();
+        state.done_waiting = jobs.iter().map(|job| job.id).collect();
         jobs
     }
 
@@ -319,6 +317,7 @@ impl BitcoinDriver {
         coins
     }
 
+    /// Returns the sender's change in a batch's newest attempt. It follows the payments.
     fn change_of(&self, batch: &Batch<'_>) -> Option<u64> {
         let Attempt { record, transaction } = batch.attempts.last()?;
         let change = transaction.outputs.get(record.claims.len())?;
@@ -328,7 +327,7 @@ impl BitcoinDriver {
     /// Batches the jobs, and halves a batch that cannot be paid until the cause is isolated.
     async fn start_batches(&mut self, jobs: &[&Job], capacity: usize, step: &mut Step<'_>) {
         // Nodes refuse a batch as a whole, for example if its sum exceeds a limit. Its transfers
-        // return in a later round, and then form smaller batches.
+        // return in a later round, and then form batches of an eighth of the size.
         let max_batch = if step.work.may_batch { self.account.settings.max_batch } else { 1 };
         let size = |round: u8| {
             let shift = u32::from(round).saturating_mul(3);
@@ -337,7 +336,7 @@ impl BitcoinDriver {
 
         let mut by_round: BTreeMap<u8, Vec<&Job>> = BTreeMap::new();
         for job in jobs {
-            match payments(&[job]) {
+            match payment(job) {
                 Ok(_) => by_round.entry(job.round).or_default().push(job),
                 Err(obstacle) => obstacle.report(job, &mut step.plan),
             }
@@ -401,14 +400,10 @@ impl BitcoinDriver {
                 causes.push(format!("{value} satoshi {cause}"));
             }
         };
-        add_cause(
-            recent,
-            &format!("of change or new coins need {} confirmations", self.coin_depth()),
-        );
-        add_cause(
-            immature,
-            &format!("of immature coinbase outputs need {COINBASE_MATURITY} confirmations"),
-        );
+        let depth = self.coin_depth();
+        add_cause(recent, &format!("of change or new coins need {depth} confirmations"));
+        let cause = format!("of immature coinbase outputs need {COINBASE_MATURITY} confirmations");
+        add_cause(immature, &cause);
         add_cause(avoided, "are used by another request or an unconfirmed transaction");
 
         let detail = format!("{}; wait", causes.join(", and "));
@@ -434,13 +429,14 @@ impl BitcoinDriver {
     }
 }
 
+fn payment(job: &Job) -> Result<TxOut, Obstacle> {
+    let is_above_dust = |output: &TxOut| output.value >= output.script_pubkey.minimal_non_dust();
+    let detail =
+        "the amount is below the dust limit of the recipient's address; cancel the transfer";
+    let output = payment_output(job).filter(is_above_dust);
+    output.ok_or_else(|| Obstacle::new(Problem::WouldRevert, detail))
+}
+
 fn payments(jobs: &[&Job]) -> Result<Vec<TxOut>, Obstacle> {
-    let payment = |job: &&Job| {
-        let output = payment_output(job)
-            .filter(|output| output.value >= output.script_pubkey.minimal_non_dust());
-        let detail =
-            "the amount is below the dust limit of the recipient's address; cancel the transfer";
-        output.ok_or_else(|| Obstacle::new(Problem::WouldRevert, detail))
-    };
-    jobs.iter().map(payment).collect()
+    jobs.iter().copied().map(payment).collect()
 }

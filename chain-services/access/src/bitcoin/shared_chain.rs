@@ -103,10 +103,8 @@ impl SharedChain {
         let slot = {
             let mut blocks = self.caches.blocks.lock().await;
             let index = blocks.iter().position(|(known, _)| *known == hash);
-            let slot = index
-                .and_then(|index| blocks.remove(index))
-                .map(|(_, slot)| slot)
-                .unwrap_or_default();
+            let known = index.and_then(|index| blocks.remove(index));
+            let slot = known.map(|(_, slot)| slot).unwrap_or_default();
             blocks.push_front((hash, Arc::clone(&slot)));
             blocks.truncate(CACHED_BLOCKS);
             slot

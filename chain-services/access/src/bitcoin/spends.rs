@@ -112,14 +112,18 @@ impl SpendFinder {
         mut wanted: BTreeMap<OutPoint, u64>,
     ) -> Result<(), RpcError> {
         let mut cursor = tip;
-        let mut downloads = 0..CACHED_BLOCKS;
+        let mut downloads_left = CACHED_BLOCKS;
         while !wanted.is_empty() {
-            // A block is downloaded unless every wanted key has been searched in it.
+            // A block is downloaded unless every wanted key has been searched in it. `None`
+            // sorts first, so the minimum is a link only if each key has one.
             let links = wanted.keys().map(|key| self.searched(key)?.get(&cursor.hash).copied());
             let BlockLink { parent, time_ms } = match links.min().flatten() {
                 Some(link) => link,
-                None if downloads.next().is_none() => break,
-                None => self.read(&*chain.block(cursor.hash).await?, cursor, &mut wanted),
+                None if downloads_left == 0 => break,
+                None => {
+                    downloads_left = downloads_left.saturating_sub(1);
+                    self.read(&*chain.block(cursor.hash).await?, cursor, &mut wanted)
+                }
             };
 
             wanted.retain(|key, since_ms| {

@@ -106,21 +106,9 @@ impl Keys {
         })
     }
 
-    /// Builds the PSBT that spends the selected coins. The change follows the payments. A P2WPKH
-    /// sender needs `funding`, the transactions that created the coins.
+    /// Builds the PSBT that spends the selected coins, each of which `input` describes. The change
+    /// follows the payments.
     pub(super) fn psbt(
-        &self,
-        funding: &BTreeMap<Txid, Transaction>,
-        payments: &[TxOut],
-        selection: &Selection,
-    ) -> Result<Vec<u8>, RpcError> {
-        let input =
-            |coin: &Coin| self.sender.input(coin.value, funding.get(&coin.outpoint.txid).cloned());
-        self.psbt_with(input, payments, selection)
-    }
-
-    /// Like [`Self::psbt`], for coins of any of the wallet's keys. `input` describes each.
-    pub(super) fn psbt_with(
         &self,
         input: impl Fn(&Coin) -> Input,
         payments: &[TxOut],
@@ -169,10 +157,9 @@ impl AttemptTransaction {
             });
             fee = fee.checked_add(spent?.value)?;
         }
-        let fee = unsigned_tx
-            .output
-            .iter()
-            .try_fold(fee, |rest, output| rest.checked_sub(output.value))?;
+        for output in &unsigned_tx.output {
+            fee = fee.checked_sub(output.value)?;
+        }
 
         Some(Self {
             txid: unsigned_tx.compute_txid(),

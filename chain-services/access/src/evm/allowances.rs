@@ -87,7 +87,6 @@ pub enum Standard {
 
 impl Standard {
     /// Returns its name in reports.
-    #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Erc20 => "erc20",
@@ -112,7 +111,7 @@ pub struct Allowance {
     pub expires_ms: Option<u64>,
     /// Whether the policy knows the token.
     pub is_known: bool,
-    grant: Grant,
+    candidate: Candidate,
     /// The selector of the wallet.
     wallet: String,
     owner: Address,
@@ -146,15 +145,15 @@ pub struct RevocationDraft<'a> {
     pub raw_tx: Vec<u8>,
 }
 
-/// A candidate: an allowance that an event has named.
+/// An allowance that an event has named, and that may no longer exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Grant {
+struct Candidate {
     standard: Standard,
     token: Address,
     spender: Address,
 }
 
-impl Grant {
+impl Candidate {
     fn of(log: &Log) -> Option<Self> {
         let (standard, token, spender) = match *log.topics.as_slice() {
             [Erc20::Approval::SIGNATURE_HASH, _, spender] => {
@@ -182,7 +181,8 @@ impl Grant {
         if self.standard == Standard::Permit2 { PERMIT2.into() } else { self.token }
     }
 
-    /// Returns the amount and the expiry, in Unix seconds, according to one endpoint.
+    /// Returns the amount and the expiry, in Unix seconds, according to one endpoint. The
+    /// highest values mean no limit.
     async fn read(
         self,
         endpoint: Endpoint,
@@ -249,9 +249,6 @@ pub struct Allowances {
 impl Allowances {
     /// Prepares to search the events from a block on; by default from the configured one. Those of
     /// `wallets` that are on the chain share one search.
-    ///
-    /// # Errors
-    /// The chain is not an EVM chain, or has no endpoint.
     pub fn open(
         chain: Chain,
         wallets: &[Wallet],
@@ -350,9 +347,6 @@ impl Allowances {
 
     /// Returns a wallet's current allowances. `progress` gets the last block searched and the newest
     /// one.
-    ///
-    /// # Errors
-    /// Too few endpoints answer.
     pub fn list<'a>(
         &'a mut self,
         wallet: &'a Wallet,
@@ -383,21 +377,23 @@ impl Allowances {
     ) -> Result<AllowanceList, ChainError> {
         let owner = owner_of(wallet)?;
         let tokens = known_tokens(policy, self.chain());
-        let grants =
+        let candidates =
             self.scans_of(wallet).flat_map(|scan| scan.known.union(&scan.unknown)).copied();
-        let mut grants = Vec::from_iter(BTreeSet::from_iter(grants));
-        grants.sort_by_key(|grant| !grant.is_among(&tokens));
+        let mut candidates = Vec::from_iter(BTreeSet::from_iter(candidates));
+        candidates.sort_by_key(|candidate| !candidate.is_among(&tokens));
+        // The number of dropped candidates is unknown, so they count as one.
         let omitted = self.scans_of(wallet).any(|scan| scan.overflowed_with.is_some()).into();
         let mut list = AllowanceList { block, allowances: Vec::new(), omitted };
 
-        let read = |grant: Grant| async move {
-            (grant, self.endpoints.ranked(move |endpoint| grant.read(endpoint, owner, block)).await)
+        let read = |candidate: Candidate| async move {
+            let ask = move |endpoint| candidate.read(endpoint, owner, block);
+            (candidate, self.endpoints.ranked(ask).await)
         };
-        let reads: Vec<_> = grants.into_iter().map(read).collect();
+        let reads: Vec<_> = candidates.into_iter().map(read).collect();
         let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
 
-        while let Some((grant, state)) = reads.next().await {
-            let is_known = grant.is_among(&tokens);
+        while let Some((candidate, state)) = reads.next().await {
+            let is_known = candidate.is_among(&tokens);
             let (amount, expires_s) = match state {
                 Err(_) if !is_known => {
                     list.omitted = list.omitted.saturating_add(1);
@@ -409,13 +405,13 @@ impl Allowances {
             let expires_ms = expires_s.saturating_mul(1_000);
             if !amount.is_zero() && expires_ms >= now_ms() {
                 list.allowances.push(Allowance {
-                    standard: grant.standard,
-                    token: ChainAddress::Ethereum(grant.token.into_array()),
-                    spender: ChainAddress::Ethereum(grant.spender.into_array()),
+                    standard: candidate.standard,
+                    token: ChainAddress::Ethereum(candidate.token.into_array()),
+                    spender: ChainAddress::Ethereum(candidate.spender.into_array()),
                     amount: to_amount(amount),
                     expires_ms: Some(expires_ms).filter(|ms| *ms <= MAX_INSTANT_MS),
                     is_known,
-                    grant,
+                    candidate,
                     wallet: wallet.id.clone(),
                     owner,
                 });
@@ -431,7 +427,7 @@ impl Allowances {
         allowance: &'a Allowance,
     ) -> Result<RevocationDraft<'a>, ChainError> {
         let selector = &allowance.wallet;
-        let call = allowance.grant.revocation();
+        let call = allowance.candidate.revocation();
         let endpoints = self.endpoints.with_priority(Priority::Tracking);
         let reader = ChainReader { endpoints, address: allowance.owner, confirmations: None };
         let height = reader.height().await?;

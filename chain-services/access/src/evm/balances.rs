@@ -44,22 +44,41 @@ struct Quantity(#[serde(deserialize_with = "fields::quantity")] Option<U256>);
 #[derive(Deserialize)]
 struct Output(#[serde(deserialize_with = "fields::data")] Option<Bytes>);
 
+/// The way in which an endpoint is asked for balances.
+#[derive(Clone, Copy)]
+enum Mode {
+    /// Each call runs creation code that reads up to this many.
+    Batches(usize),
+    /// Each balance takes an ordinary call.
+    Plain,
+}
+
+impl Mode {
+    const fn half_of(batch: &[BalanceQuery]) -> Self {
+        let size = batch.len() / 2;
+        if size > 1 { Self::Batches(size) } else { Self::Plain }
+    }
+}
+
 /// The balances of an EVM chain at one endpoint.
 pub(crate) struct EvmBalances {
     endpoint: Endpoint,
-    /// The time of the last refusal, and the batch size that it left. One means plain calls.
-    limit: Mutex<Option<(Instant, usize)>>,
+    /// The time of the last refusal, and the mode that it left.
+    fallback: Mutex<Option<(Instant, Mode)>>,
     /// The time of the last test of plain calls, and whether they ignored their block.
     ignores_blocks: Mutex<Option<(Instant, bool)>>,
 }
 
 impl EvmBalances {
     pub(crate) const fn new(endpoint: Endpoint) -> Self {
-        Self { endpoint, limit: Mutex::new(None), ignores_blocks: Mutex::new(None) }
+        Self { endpoint, fallback: Mutex::new(None), ignores_blocks: Mutex::new(None) }
     }
 
     pub(crate) fn calls(&self, pairs: usize) -> usize {
-        pairs.div_ceil(self.limit())
+        match self.mode() {
+            Mode::Batches(size) => pairs.div_ceil(size),
+            Mode::Plain => pairs,
+        }
     }
 
     /// Reads balances. A failure resets the batch size: a load balancer with a lagging node refuses
@@ -71,7 +90,7 @@ impl EvmBalances {
     ) -> Result<Reading, RpcError> {
         let reading = self.read_in_parts(pairs, at).await;
         if matches!(&reading, Err(error) if error.class() == ErrorClass::Unavailable) {
-            *self.limit.lock() = None;
+            *self.fallback.lock() = None;
         }
         reading
     }
@@ -90,33 +109,27 @@ impl EvmBalances {
 
         let mut amounts = Vec::with_capacity(queries.len());
         let mut heights = Vec::new();
-        let mut limit = self.limit();
+        let mut mode = self.mode();
         while let Some(rest @ [first, ..]) = queries.get(amounts.len()..) {
-            if limit <= 1 {
+            let Mode::Batches(size) = mode else {
                 let (span, found) = self.read_plainly(rest, block, at.height).await?;
                 heights.extend([*span.start(), *span.end()]);
                 amounts.extend(found);
                 break;
-            }
-            let part = rest.get(..limit).unwrap_or(rest);
-            limit = match self.read_despite_lag(part, block).await? {
+            };
+            let batch = rest.get(..size).unwrap_or(rest);
+            match self.read_despite_lag(batch, block).await? {
                 BatchOutput::Amounts(height, found) => {
                     heights.push(height);
                     amounts.extend(found);
-                    continue;
                 }
-                BatchOutput::TooLarge => part.len() / 2,
-                // Nodes have no common error for a missing block or a refused creation call, so
-                // smaller calls must tell the causes apart.
-                BatchOutput::Refused => {
-                    self.read_one(*first, block).await?;
-                    match self.read_batch(&[*first], block).await? {
-                        BatchOutput::Amounts(..) => part.len() / 2,
-                        BatchOutput::TooLarge | BatchOutput::Refused => 1,
-                    }
+                BatchOutput::Refused if !self.runs_batches(*first, block).await? => {
+                    mode = self.fall_back(Mode::Plain);
                 }
-            };
-            *self.limit.lock() = Some((Instant::now(), limit.max(1)));
+                BatchOutput::TooLarge | BatchOutput::Refused => {
+                    mode = self.fall_back(Mode::half_of(batch));
+                }
+            }
         }
 
         let low = heights.iter().copied().min().unwrap_or(at.height);
@@ -176,11 +189,24 @@ impl EvmBalances {
         Ok(ignores)
     }
 
-    fn limit(&self) -> usize {
-        match *self.limit.lock() {
-            Some((at, limit)) if at.elapsed() < LIMIT_LIFETIME => limit,
-            _ => MAX_BALANCES,
+    fn mode(&self) -> Mode {
+        match *self.fallback.lock() {
+            Some((at, mode)) if at.elapsed() < LIMIT_LIFETIME => mode,
+            _ => Mode::Batches(MAX_BALANCES),
         }
+    }
+
+    /// Keeps a mode for later reads too, and returns it.
+    fn fall_back(&self, mode: Mode) -> Mode {
+        *self.fallback.lock() = Some((Instant::now(), mode));
+        mode
+    }
+
+    /// Returns whether the endpoint runs even the smallest batch. Nodes have no common error for a
+    /// missing block or a refused creation call, so a plain call first rules out the former.
+    async fn runs_batches(&self, query: BalanceQuery, block: &Value) -> Result<bool, RpcError> {
+        self.read_one(query, block).await?;
+        Ok(matches!(self.read_batch(&[query], block).await?, BatchOutput::Amounts(..)))
     }
 
     /// Repeats a refused batch, because a load balancer may have chosen a node without the block.

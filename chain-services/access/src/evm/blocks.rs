@@ -37,6 +37,7 @@ use super::{
 use crate::{
     changes::{Cause, ChangeLog, InnerTransfer},
     directory::Directory,
+    driver::Digest,
     mentions::{AddressCodec, FilterCache, MentionScanner, MentionSet, is_token_transfer},
     movement::{
         Block, FinalityBasis, Head, Movement, MovementKind, fingerprint, transfer_fingerprint,
@@ -204,6 +205,12 @@ fn authority(authorization: &SignedAuthorization) -> Option<Address> {
     Some(Address::from_raw_public_key(&point))
 }
 
+/// Returns the fingerprint of the hash that a transaction's sender has signed.
+fn signed_fingerprint(chain: Chain, json: &RawValue) -> Option<Digest> {
+    let signed = serde_json::from_str::<TxEnvelope>(json.get()).ok()?;
+    Some(fingerprint(chain, signed.signature_hash().as_slice()))
+}
+
 /// Describes a transaction that a watched address has sent.
 fn own_transaction(
     chain: Chain,
@@ -216,20 +223,17 @@ fn own_transaction(
     let coins = (Asset::Native, tx.coins());
     let recipients = sent().map(|transfer| transfer.to).chain(tx.to.map(account));
 
-    let parsed = serde_json::from_str::<TxEnvelope>(json.get()).ok();
+    let exact = signed_fingerprint(chain, json);
     // Nodes sign no other types. Rollups add transactions that carry no signature.
     let is_unsignable_type = !SIGNED_TYPES.contains(&tx.kind.map_or(0, |kind| kind.to()))
         && tx.r.is_some_and(|r| !r.is_zero());
-    let kind = if parsed.is_some() || is_unsignable_type {
+    let kind = if exact.is_some() || is_unsignable_type {
         MovementKind::Transaction
     } else {
         MovementKind::Opaque
     };
     let value = sent().next().map_or(coins, |transfer| (transfer.asset, transfer.amount));
-    Movement {
-        exact: parsed.map(|tx| fingerprint(chain, tx.signature_hash().as_slice())),
-        ..Movement::new(kind, from, &tx.hash.to_string(), value, recipients)
-    }
+    Movement { exact, ..Movement::new(kind, from, &tx.hash.to_string(), value, recipients) }
 }
 
 /// The blocks of an EVM chain at one endpoint.

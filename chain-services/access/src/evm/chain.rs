@@ -128,8 +128,8 @@ impl Receipt {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AccountHead {
     pub(super) height: u64,
-    /// The number of mined transactions, which is the lowest unused nonce.
-    pub(super) mined: u64,
+    /// The lowest nonce that no mined transaction has used.
+    pub(super) next_nonce: u64,
 }
 
 /// The result of simulating a call.
@@ -163,7 +163,7 @@ impl ChainReader {
 
     pub(super) async fn head(&self) -> Result<AccountHead, RpcError> {
         let height = self.height().await?;
-        Ok(AccountHead { height, mined: self.nonce(height.into()).await? })
+        Ok(AccountHead { height, next_nonce: self.nonce(height.into()).await? })
     }
 
     pub(super) async fn nonce(&self, block: BlockNumberOrTag) -> Result<u64, RpcError> {
@@ -264,15 +264,13 @@ impl ChainReader {
     where
         T: DeserializeOwned + PartialEq + Send,
     {
-        self.endpoints
-            .agreed(|endpoint| async move { endpoint.call(method, json!([hash])).await })
-            .await
+        let ask = |endpoint: Endpoint| async move { endpoint.call(method, json!([hash])).await };
+        self.endpoints.agreed(ask).await
     }
 
     pub(super) async fn block_hash(&self, height: u64) -> Result<B256, RpcError> {
-        self.endpoints
-            .agreed(|endpoint| async move { Ok(header(&endpoint, height.into()).await?.hash) })
-            .await
+        let ask = |endpoint| async move { Ok(header(&endpoint, height.into()).await?.hash) };
+        self.endpoints.agreed(ask).await
     }
 
     pub(super) async fn finality(&self) -> Result<Finality, RpcError> {
@@ -312,11 +310,8 @@ impl ChainReader {
         height: u64,
     ) -> Result<B256, RpcError> {
         let ask = |endpoint: Endpoint| async move {
-            if !finality
-                .heights
-                .iter()
-                .any(|(name, last)| name == endpoint.name() && *last >= height)
-            {
+            let mut heights = finality.heights.iter();
+            if !heights.any(|(name, last)| name == endpoint.name() && *last >= height) {
                 return Err(RpcError::Unavailable(format!("{}: behind", endpoint.name())));
             }
             Ok(header(&endpoint, height.into()).await?.hash)

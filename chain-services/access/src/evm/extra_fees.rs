@@ -86,7 +86,8 @@ struct Oracle<'a> {
 }
 
 impl Oracle<'_> {
-    /// Returns a function's result, or `None` if a quorum says that there is no such function.
+    /// Returns a function's result, or `None` if a quorum says that there is no such function. If
+    /// fewer say so, and too few give a number, the result is zero.
     async fn call(&self, input: Vec<u8>) -> Result<Option<U256>, RpcError> {
         let input = &input;
         let denials = &AtomicUsize::new(0);

@@ -87,7 +87,7 @@ impl<'a> EthClient<'a> {
     ) -> Result<T, RpcError> {
         let request = encode(&Request { method, params, id: self.next_id, jsonrpc: "2.0" })?;
         self.next_id = self.next_id.saturating_add(1);
-        let result = self.endpoint.json_rpc(request.get().to_owned(), None).await?;
+        let result = self.endpoint.json_rpc(request.get().to_owned()).await?;
         // The parser's error quotes the response, which may hold a credential.
         serde_json::from_str(result.get())
             .map_err(|_| RpcError::Invalid("the result has the wrong type".to_owned()))

@@ -23,7 +23,7 @@ pub async fn find(
 ) -> Result<Option<NonceUse>, RpcError> {
     let reader = ChainReader { endpoints, address, confirmations: None };
     let head = reader.head().await?;
-    if nonce >= head.mined {
+    if nonce >= head.next_nonce {
         return Ok(None);
     }
 

@@ -1,6 +1,9 @@
 //! The unmined nonces of an account: who holds each, which are free, and which block others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use alloy_primitives::U256;
 
@@ -13,6 +16,9 @@ use crate::{
     rpc::{ErrorClass, RpcError},
     time::MonotonicTime,
 };
+
+/// The held nonces of an account.
+pub(super) type Slots<'a> = BTreeMap<u64, Slot<'a>>;
 
 /// The attempts that use one unmined nonce.
 #[derive(Debug, Default)]
@@ -89,7 +95,7 @@ impl Slot<'_> {
     }
 
     /// Returns whether its job will get no further signature, and no other request holds the nonce.
-    pub(super) fn is_dead(&self) -> bool {
+    pub(super) fn is_given_up(&self) -> bool {
         self.job.is_some_and(|job| job.is_stopped || job.is_unsignable) && !self.has_conflict()
     }
 
@@ -109,16 +115,16 @@ impl Slot<'_> {
     }
 }
 
-/// Returns the held nonces from `mined` on.
-pub(super) fn slots<'a>(sender: Sender, work: &'a Workload, mined: u64) -> BTreeMap<u64, Slot<'a>> {
-    let mut slots: BTreeMap<u64, Slot<'a>> = BTreeMap::new();
+/// Returns the held nonces from `next_nonce` on.
+pub(super) fn slots<'a>(sender: Sender, work: &'a Workload, next_nonce: u64) -> Slots<'a> {
+    let mut slots: Slots<'a> = BTreeMap::new();
     let mut jobs = Vec::from_iter(work.jobs.iter().filter(|job| sender.nonce_of(job).is_some()));
     // After a restore, two jobs can have one nonce. It belongs to the one that may be signed.
     jobs.sort_by_key(|job| (!job.has_signed_attempt(), !job.has_lost_signature));
 
     let mut add = |job: Option<&'a Job>, record: &'a AttemptRecord| {
         let Some(transaction) = UnsignedTransaction::decode(&record.transaction) else { return };
-        if transaction.nonce < mined {
+        if transaction.nonce < next_nonce {
             return;
         }
         let slot = slots.entry(transaction.nonce).or_default();
@@ -155,7 +161,7 @@ pub(super) struct NonceHistory {
 
 impl NonceHistory {
     /// Notes new signatures. An attempt's own time would include its wait for the signature.
-    pub(super) fn note_signatures(&mut self, slots: &BTreeMap<u64, Slot<'_>>, now: MonotonicTime) {
+    pub(super) fn note_signatures(&mut self, slots: &Slots<'_>, now: MonotonicTime) {
         let earlier = std::mem::take(&mut self.signed);
         for (nonce, slot) in slots {
             let count = slot.signed().count();
@@ -175,12 +181,7 @@ impl NonceHistory {
     }
 
     /// Notes new refusals, and forgets those that are older than `memory_ms`.
-    pub(super) fn note_refusals(
-        &mut self,
-        slots: &BTreeMap<u64, Slot<'_>>,
-        now: MonotonicTime,
-        memory_ms: u64,
-    ) {
+    pub(super) fn note_refusals(&mut self, slots: &Slots<'_>, now: MonotonicTime, memory_ms: u64) {
         self.taken.retain(|_, since| now.ms_since(*since) < memory_ms);
         let refusal = AttemptState::Refused { is_conflict: false };
         for (nonce, slot) in slots {
@@ -195,22 +196,17 @@ impl NonceHistory {
 
     /// Returns whether a nonce was left by this relayer's own round, so that no raw request is
     /// expected to use it.
-    pub(super) fn is_released(&self, slots: &BTreeMap<u64, Slot<'_>>, nonce: u64) -> bool {
+    pub(super) fn is_released(&self, slots: &Slots<'_>, nonce: u64) -> bool {
         self.refused.contains(&nonce) && slots.get(&nonce).is_none_or(|slot| slot.job.is_none())
     }
 
     /// Returns the free nonces in a range, lowest first.
-    pub(super) fn free(
-        &self,
-        slots: &BTreeMap<u64, Slot<'_>>,
-        range: std::ops::Range<u64>,
-    ) -> Vec<u64> {
-        range
-            .filter(|nonce| !slots.contains_key(nonce) && !self.taken.contains_key(nonce))
-            .collect()
+    pub(super) fn free(&self, slots: &Slots<'_>, range: Range<u64>) -> Vec<u64> {
+        let is_free = |nonce: &u64| !slots.contains_key(nonce) && !self.taken.contains_key(nonce);
+        range.filter(is_free).collect()
     }
 
-    /// Has the age of a gap counted from the next step.
+    /// Counts a gap's age anew from the next step.
     pub(super) fn restart_gap(&mut self, nonce: u64) {
         self.gaps.remove(&nonce);
     }
@@ -219,7 +215,7 @@ impl NonceHistory {
     /// each with the time since which that is so.
     pub(super) fn gaps(
         &mut self,
-        range: std::ops::Range<u64>,
+        range: Range<u64>,
         now: MonotonicTime,
     ) -> &BTreeMap<u64, MonotonicTime> {
         self.refused = self.refused.split_off(&range.start);

@@ -8,7 +8,7 @@ mod replace;
 mod start;
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{HashMap, HashSet},
     sync::Arc,
     time::Duration,
 };
@@ -18,18 +18,17 @@ use alloy_primitives::{Address, U256};
 use self::{budget::Budget, start::LastSimulation};
 use super::{
     chain::{AccountHead, ChainReader},
-    nonces::{self, NonceHistory, Slot},
+    nonces::{self, NonceHistory, Slots},
     shared::SharedChain,
     transaction::{Sender, UnsignedTransaction},
 };
 use crate::{
-    driver::{Account, Blocked, Digest, Draft, Job, Plan, Problem, Progress, Workload},
+    driver::{Account, Digest, Draft, Job, Plan, Problem, Progress, Workload},
+    obstacle::Obstacle,
     rpc::RpcError,
     settings::ChainSettings,
     time::{MonotonicTime, to_ms},
 };
-
-type Slots<'a> = BTreeMap<u64, Slot<'a>>;
 
 /// The memory between the steps of one account.
 #[derive(Debug)]
@@ -74,18 +73,13 @@ impl Step<'_> {
     /// Tells the other unmined jobs if the one with the lowest nonce is blocked.
     fn report_queue(&mut self) {
         let blocked: HashSet<Digest> = self.plan.blocked.iter().map(|blocked| blocked.id).collect();
-        let first = self.slots.get(&self.head.mined).and_then(|slot| slot.job);
+        let first = self.slots.get(&self.head.next_nonce).and_then(|slot| slot.job);
         let Some(first) = first.filter(|job| blocked.contains(&job.id)) else { return };
 
         let detail = format!("transfer {} is blocked and must go first", hex::encode(first.id));
         let unmined = self.work.jobs.iter().filter(|job| job.progress == Progress::Pending);
-        for id in unmined.map(|job| job.id).filter(|id| !blocked.contains(id)) {
-            self.plan.blocked.push(Blocked {
-                id,
-                problem: Problem::Queued,
-                detail: detail.clone(),
-            });
-        }
+        let queued = unmined.filter(|job| !blocked.contains(&job.id));
+        Obstacle::new(Problem::Queued, detail).report_all(queued, &mut self.plan);
     }
 }
 
@@ -116,7 +110,7 @@ impl Planner {
             self.head_height = head.height;
             self.head_since = work.monotonic_now;
         }
-        let slots = &nonces::slots(self.sender, work, head.mined);
+        let slots = &nonces::slots(self.sender, work, head.next_nonce);
         let memory_ms = to_ms(self.settings.cancel_after).saturating_mul(2);
         self.history.note_refusals(slots, work.monotonic_now, memory_ms);
         self.history.note_signatures(slots, work.monotonic_now);
@@ -142,8 +136,10 @@ impl Planner {
         }
     }
 
+    /// Returns the end of the *window*, the nonces that may be in flight at once.
     fn window_end(&self, head: AccountHead) -> u64 {
-        head.mined.saturating_add(u64::try_from(self.settings.max_in_flight).unwrap_or(u64::MAX))
+        let length = u64::try_from(self.settings.max_in_flight).unwrap_or(u64::MAX);
+        head.next_nonce.saturating_add(length)
     }
 
     /// Returns whether a nonce's signed attempts have waited long enough, with blocks passing them.

@@ -172,7 +172,8 @@ impl SharedChain {
             for block in old.iter().take(MAX_FINAL_BLOCKS) {
                 checks.push(self.check_final(block, &finality));
             }
-            // A failed call is repeated in the next check, and must not hold up the other blocks.
+            // A failed call is repeated in the next check and must not hold up the other blocks, so
+            // this check fails only if every call does.
             join_all(checks).await.into_iter().reduce(Result::or).unwrap_or(Ok(()))
         };
         self.cache.block_check.get(self.check_interval(), check).await
@@ -182,11 +183,8 @@ impl SharedChain {
     fn open_blocks(&self) -> Vec<Arc<TrackedBlock>> {
         let mut blocks = self.cache.blocks.lock();
         blocks.retain(|_, block| block.strong_count() > 0);
-        blocks
-            .values()
-            .filter_map(Weak::upgrade)
-            .filter(|block| block.outcome().is_none())
-            .collect()
+        let tracked = blocks.values().filter_map(Weak::upgrade);
+        tracked.filter(|block| block.outcome().is_none()).collect()
     }
 
     async fn check_final(&self, block: &TrackedBlock, finality: &Finality) -> Result<(), RpcError> {

@@ -186,6 +186,7 @@ impl TraceReader {
         }
     }
 
+    /// Returns the transfers from the first source that covers the block, or else the first error.
     async fn trace(&self, block: &TracedBlock) -> Result<Option<Vec<CoinTransfer>>, RpcError> {
         let mut failure = None;
         for source in SOURCES {
@@ -198,6 +199,7 @@ impl TraceReader {
         failure.map_or(Ok(None), Err)
     }
 
+    /// Returns `None` if the source is paused or cannot cover the block.
     async fn read(
         &self,
         source: Source,

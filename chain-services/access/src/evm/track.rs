@@ -81,6 +81,7 @@ pub(super) struct RoundReceipts {
     disputed: HashMap<RoundKey, u64>,
 }
 
+/// Returns the hashes of a job's signed attempts, newest first.
 fn hashes(job: &Job) -> Vec<B256> {
     job.attempts.iter().rev().filter_map(|attempt| attempt.signed()?.hash.parse().ok()).collect()
 }
@@ -152,20 +153,20 @@ impl RoundReceipts {
         &mut self,
         reader: &ChainReader,
         chain: &SharedChain,
-        AccountHead { height, mined }: AccountHead,
+        AccountHead { height, next_nonce }: AccountHead,
         jobs: &[Job],
     ) {
-        // Jobs whose search has failed take turns after the others.
+        // Jobs whose search has failed come after the others.
         let mut jobs = Vec::from_iter(jobs);
         jobs.sort_by_key(|job| {
             self.unresolved.get(&job.round_key()).map(|(input, _)| input.height)
         });
 
-        let mut lost_searches = 0..MAX_LOST_SEARCHES;
+        let mut lost_searches = 0_usize;
         let mut searches = Vec::new();
         for job in jobs {
             let round = job.round_key();
-            let Some(nonce) = self.sender.nonce_of(job).filter(|nonce| *nonce < mined) else {
+            let Some(nonce) = self.sender.nonce_of(job).filter(|nonce| *nonce < next_nonce) else {
                 self.unresolved.remove(&round);
                 self.disputed.remove(&round);
                 continue;
@@ -178,13 +179,16 @@ impl RoundReceipts {
                 *last == input && blocked.problem == Problem::ConflictKeyUsed
             });
             if self.progress(job).is_none() && !is_searched {
-                if job.has_lost_signature && lost_searches.next().is_none() {
-                    continue;
+                if job.has_lost_signature {
+                    lost_searches = lost_searches.saturating_add(1);
+                    if lost_searches > MAX_LOST_SEARCHES {
+                        continue;
+                    }
                 }
                 let cancellations = self.cancellations.iter().filter(|(used, _)| *used == nonce);
                 let hints: Vec<B256> = cancellations.map(|(_, hash)| *hash).collect();
                 searches.push(async move {
-                    (job, input, find(reader, job, nonce, &hints, height).await)
+                    (job, input, find_receipt(reader, job, nonce, &hints, height).await)
                 });
             }
         }
@@ -247,12 +251,12 @@ impl RoundReceipts {
         job: &Job,
     ) -> Result<Option<u64>, RpcError> {
         let head = reader.head().await?;
-        let nonce = self.sender.nonce_of(job).filter(|nonce| *nonce < head.mined);
+        let nonce = self.sender.nonce_of(job).filter(|nonce| *nonce < head.next_nonce);
         let Some(nonce) = nonce else { return Ok(None) };
 
         let reported = job.reported_hash.as_ref().and_then(|hash| hash.parse().ok());
         let hints: Vec<B256> = reported.into_iter().chain(hashes(job)).collect();
-        let found = search(reader, nonce, &hints, head.height).await?;
+        let found = find_transaction(reader, nonce, &hints, head.height).await?;
         let Some((transaction, receipt)) = found else { return Ok(None) };
 
         let finality = reader.finality().await?;
@@ -281,7 +285,7 @@ impl Mined {
 }
 
 /// Finds the receipt for a used nonce: that of an attempt, or else of whatever used it.
-async fn find(
+async fn find_receipt(
     reader: &ChainReader,
     job: &Job,
     nonce: u64,
@@ -299,7 +303,7 @@ async fn find(
         }
     }
 
-    let found = search(reader, nonce, cancellations, height).await?;
+    let found = find_transaction(reader, nonce, cancellations, height).await?;
     let Some((transaction, receipt)) = found else { return Ok(None) };
     // After a restart with an empty journal, only its call identifies a cancellation.
     let is_cancellation = cancellations.contains(&transaction.hash)
@@ -328,16 +332,14 @@ fn is_lost_attempt(job: &Job, transaction: &MinedTransaction) -> bool {
 /// Returns the gas price of the attempt with this hash, if it is a legacy transaction.
 fn legacy_price(job: &Job, hash: B256) -> Option<U256> {
     let hash = hash.to_string();
-    let attempt = job
-        .attempts
-        .iter()
-        .find(|attempt| attempt.signed().is_some_and(|signed| signed.hash == hash))?;
+    let mut attempts = job.attempts.iter();
+    let attempt = attempts.find(|attempt| attempt.signed().is_some_and(|tx| tx.hash == hash))?;
     let fees = UnsignedTransaction::decode(&attempt.transaction)?.fees;
     fees.tip.is_none().then(|| U256::from(fees.max))
 }
 
 /// Finds the transaction that used a nonce. Unless a hint is its hash, this needs old state.
-async fn search(
+async fn find_transaction(
     reader: &ChainReader,
     nonce: u64,
     hints: &[B256],

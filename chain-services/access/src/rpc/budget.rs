@@ -14,7 +14,7 @@ const MIN_RATE: u32 = 2;
 /// The highest rate after a refusal. Halving a ceiling that was never reached would change nothing.
 const MAX_REFUSED_RATE: u32 = 100;
 
-/// Evenly spaced turns for calls.
+/// Gives each call a *turn*, the time at which it may start. Turns are evenly spaced.
 pub(super) struct CallBudget {
     ceiling: u32,
     /// The time of the last refusal, and the rate that it left.

@@ -167,7 +167,8 @@ impl Endpoint {
         method: &str,
         params: Value,
     ) -> Result<T, RpcError> {
-        self.parse(&self.json_rpc(request_text(method, &params), Some(timeout)).await?)
+        let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+        self.parse(&self.request(None, request.to_string(), timeout).await?)
     }
 
     /// Posts JSON to a path below the endpoint's URL.
@@ -176,14 +177,11 @@ impl Endpoint {
     }
 
     /// Sends a JSON-RPC request and returns its result.
-    pub(crate) async fn json_rpc(
-        &self,
-        request: String,
-        timeout: Option<Duration>,
-    ) -> Result<Box<RawValue>, RpcError> {
-        self.request(None, request, timeout.unwrap_or(self.shared.timeout)).await
+    pub(crate) async fn json_rpc(&self, request: String) -> Result<Box<RawValue>, RpcError> {
+        self.request(None, request, self.shared.timeout).await
     }
 
+    /// Posts to a path of the HTTP API, or without one to JSON-RPC. Retries after a rate limit.
     fn request<'a>(
         &'a self,
         path: Option<&'a str>,
@@ -218,40 +216,34 @@ impl Endpoint {
         let reply = tokio::time::timeout(timeout, call).await;
         self.shared.health.lock().latency = started.elapsed();
 
-        match reply.unwrap_or(Err(CallError::TimedOut(timeout))) {
-            Ok(reply) if path.is_some() => self.interpret(body, &reply, reply.http_api_content()),
-            Ok(reply) => self.interpret(body, &reply, reply.json_rpc_content()),
+        let reply = match reply.unwrap_or(Err(CallError::TimedOut(timeout))) {
+            Ok(reply) => reply,
             Err(CallError::TooLarge) => {
                 let cause = "the response exceeds 32 MiB, or has too many values";
                 // Only blocks and searches have large responses, and their readers can split them.
                 if self.priority < Priority::Blocks {
                     self.fail(cause, None);
                 }
-                Err(RpcError::TooLarge(format!("{}: {cause}", self.name())))
+                return Err(RpcError::TooLarge(format!("{}: {cause}", self.name())));
             }
-            Err(error) => Err(self.fail(&self.sanitize(&error.to_string()), None)),
-        }
-    }
+            Err(error) => return Err(self.fail(&self.sanitize(&error.to_string()), None)),
+        };
 
-    fn interpret(
-        &self,
-        request: &str,
-        reply: &Reply,
-        content: Content<'_>,
-    ) -> Result<Box<RawValue>, RpcError> {
+        let content =
+            if path.is_some() { reply.http_api_content() } else { reply.json_rpc_content() };
         match content {
             Content::Result(result) if reply.status == 200 => {
                 self.succeed();
-                self.shared.health.lock().refusals.note_success(request);
+                self.shared.health.lock().refusals.note_success(body);
                 Ok(result.to_owned())
             }
-            Content::Error(error) => Err(self.error_of(request, reply, Some(error))),
-            _ => Err(self.error_of(request, reply, None)),
+            Content::Error(error) => Err(self.on_failure(body, &reply, Some(error))),
+            _ => Err(self.on_failure(body, &reply, None)),
         }
     }
 
     /// Classifies a failed call, and pauses the endpoint unless only this query is at fault.
-    fn error_of(&self, request: &str, reply: &Reply, error: Option<NodeError>) -> RpcError {
+    fn on_failure(&self, request: &str, reply: &Reply, error: Option<NodeError>) -> RpcError {
         let Reply { status, retry_after, .. } = *reply;
         let known = error.as_ref().and_then(|error| {
             // Solana names the cause of a failed preflight check in `data`.
@@ -268,20 +260,7 @@ impl Endpoint {
             _ => false,
         };
         if is_rate_limit {
-            let is_explicit = matches!(status, 402 | 429)
-                || retry_after.is_some()
-                || self.shared.errors.classify(0, &message).is_some();
-            if !is_explicit
-                && self.stats().is_up
-                && self.shared.health.lock().refusals.note_refusal(request)
-            {
-                let cause =
-                    format!("refuses only this method ({message}); check the provider's plan");
-                return RpcError::RateLimited(format!("{}: {cause}", self.name()));
-            }
-            let ban = self.shared.errors.ban.filter(|_| status == 403);
-            let cause = format!("rate-limited ({message}); check calls_per_second and the quota");
-            return self.pause(RpcError::RateLimited, &cause, retry_after.or(ban));
+            return self.on_rate_limit(request, reply, &message);
         }
 
         let cause = match (status, known, error) {
@@ -300,6 +279,23 @@ impl Endpoint {
             _ => &message,
         };
         self.fail(cause, retry_after)
+    }
+
+    /// Pauses the endpoint, unless the provider only refuses this method again and again.
+    fn on_rate_limit(&self, request: &str, reply: &Reply, message: &str) -> RpcError {
+        let is_explicit = matches!(reply.status, 402 | 429)
+            || reply.retry_after.is_some()
+            || self.shared.errors.classify(0, message).is_some();
+        if !is_explicit
+            && self.stats().is_up
+            && self.shared.health.lock().refusals.note_refusal(request)
+        {
+            let cause = format!("refuses only this method ({message}); check the provider's plan");
+            return RpcError::RateLimited(format!("{}: {cause}", self.name()));
+        }
+        let ban = self.shared.errors.ban.filter(|_| reply.status == 403);
+        let cause = format!("rate-limited ({message}); check calls_per_second and the quota");
+        self.pause(RpcError::RateLimited, &cause, reply.retry_after.or(ban))
     }
 
     fn parse<T: DeserializeOwned>(&self, json: &RawValue) -> Result<T, RpcError> {
@@ -416,8 +412,4 @@ impl Endpoint {
             queued: self.shared.gate.queued(),
         }
     }
-}
-
-fn request_text(method: &str, params: &Value) -> String {
-    json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string()
 }

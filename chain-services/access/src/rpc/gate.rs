@@ -1,8 +1,8 @@
 //! The queue of one endpoint. A call starts only if it is next by priority, a connection is free,
-//! the budget has a turn and the endpoint is not paused.
+//! the call rate allows it and the endpoint is not paused.
 //!
-//! Nothing is handed to a waiting call: it takes its connection and turn itself, in one step. So a
-//! call that is cancelled in the queue uses neither.
+//! Nothing is handed to a waiting call: it takes its connection and its share of the rate itself,
+//! in one step. So a call that is cancelled in the queue uses neither.
 
 use std::{
     collections::BTreeMap,
@@ -143,7 +143,8 @@ impl State {
         position
     }
 
-    /// Starts a call, or returns the longest wait before it tries again.
+    /// Starts a call and returns `None`, or returns the longest wait before it tries again. A call
+    /// that is not next waits until it is woken.
     fn try_start(&mut self, position: Position) -> Result<Option<Duration>, RpcError> {
         if let Some(wait) = self.remaining_pause()? {
             return Ok(Some(wait));
@@ -226,8 +227,8 @@ impl Drop for Ticket<'_> {
 }
 
 impl QueueRecord {
-    /// Counts the query as queued until `turn` completes.
-    pub(super) async fn wait<T>(&self, turn: impl Future<Output = T>) -> T {
+    /// Counts the query as queued until `admission` completes.
+    pub(super) async fn wait<T>(&self, admission: impl Future<Output = T>) -> T {
         struct Waiting<'a>(&'a AtomicUsize);
         impl Drop for Waiting<'_> {
             fn drop(&mut self) {
@@ -237,7 +238,7 @@ impl QueueRecord {
         self.has_waited.store(true, Relaxed);
         self.waiting.fetch_add(1, Relaxed);
         let _waiting = Waiting(&self.waiting);
-        turn.await
+        admission.await
     }
 
     pub(super) fn is_waiting(&self) -> bool {

@@ -126,7 +126,9 @@ async fn inflate(compressed: &[u8]) -> Result<Vec<u8>, CallError> {
 
 /// Estimates the bytes that JSON takes as a [`Value`], without the text of its strings.
 fn parsed_size(json: &[u8]) -> usize {
-    let (mut size, mut is_in_string, mut is_escaped) = (0_usize, false, false);
+    let mut size = 0_usize;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     for byte in json {
         match byte {
             _ if is_escaped => is_escaped = false,

@@ -142,12 +142,8 @@ impl Entry {
                 return None;
             }
             let owner = address(balance.owner.as_ref()?)?;
-            Some(TokenChange {
-                balance,
-                asset,
-                owner,
-                change: balance.amount()?.saturating_mul(sign),
-            })
+            let change = balance.amount()?.saturating_mul(sign);
+            Some(TokenChange { balance, asset, owner, change })
         })
     }
 }
@@ -272,6 +268,7 @@ fn with_fingerprints(
     directory: &Directory,
 ) -> Movement {
     let is_comparable = message.is_some() || is_unsignable(version);
+    // A request may leave the blockhash open.
     let open = message.and_then(|message| with_blockhash(message, &OPEN).ok());
     Movement {
         kind: if is_comparable { MovementKind::Transaction } else { MovementKind::Opaque },
@@ -388,17 +385,14 @@ impl SolanaBlocks {
             let message = self.message(signature, &version).await?;
             for signer in own_signers {
                 let outflow = Movement::unreadable(signer, signature, None);
-                block.movements.push(with_fingerprints(
-                    outflow,
-                    message.as_deref(),
-                    &version,
-                    directory,
-                ));
+                let outflow = with_fingerprints(outflow, message.as_deref(), &version, directory);
+                block.movements.push(outflow);
             }
         }
         Ok(false)
     }
 
+    /// Adds a transaction that has all its balances. Returns whether the rest could be read too.
     async fn add_entry(
         &self,
         entry: &Entry,
@@ -414,8 +408,8 @@ impl SolanaBlocks {
         let own_signers: Vec<Address> =
             signers.iter().copied().filter(|signer| directory.has(*signer)).collect();
 
-        let changes = Differences::of(entry, &keys, directory);
-        if own_signers.is_empty() && !changes.0.keys().any(|(_, owner)| directory.has(*owner)) {
+        let differences = Differences::of(entry, &keys, directory);
+        if own_signers.is_empty() && !differences.0.keys().any(|(_, owner)| directory.has(*owner)) {
             return Ok(true);
         }
 
@@ -429,25 +423,21 @@ impl SolanaBlocks {
 
         let log = &mut ChangeLog { directory, transaction: signature.clone(), block };
         for signer in &own_signers {
-            let value @ (asset, _) = changes.main_loss(*signer);
-            let recipients = changes.recipients(asset);
+            let value @ (asset, _) = differences.main_loss(*signer);
+            let recipients = differences.recipients(asset);
             let outflow =
                 Movement::new(MovementKind::Transaction, *signer, signature, value, recipients);
-            log.add_movement(with_fingerprints(
-                outflow,
-                message.as_deref(),
-                &entry.version,
-                directory,
-            ));
+            let outflow = with_fingerprints(outflow, message.as_deref(), &entry.version, directory);
+            log.add_movement(outflow);
         }
 
         let mut deposits = BTreeMap::new();
-        for (&(asset, owner), change) in &changes.0 {
+        for (&(asset, owner), change) in &differences.0 {
             if *change == 0 || !directory.has(owner) || own_signers.contains(&owner) {
                 continue;
             }
             let value = (asset, amount(*change));
-            let others = changes.counterparties(asset, *change);
+            let others = differences.counterparties(asset, *change);
             if change.is_positive() {
                 let deposit = Movement::new(MovementKind::Deposit, owner, signature, value, others);
                 deposits.insert((asset, owner), log.add_movement(deposit));
@@ -461,16 +451,16 @@ impl SolanaBlocks {
 
         let message = message.as_deref().unwrap_or_default();
         WatchedTransaction { entry, keys: &keys, signers: &signers, message, deposits }
-            .add_changes(changes, log);
+            .add_changes(differences, log);
         Ok(is_read)
     }
 
-    /// Returns a signed transaction. It is empty if it is unknown or malformed.
-    pub(super) async fn transaction(&self, signature: &str) -> Result<Vec<u8>, RpcError> {
+    /// Returns a signed transaction, or `None` if it is unknown or malformed.
+    pub(super) async fn transaction(&self, signature: &str) -> Result<Option<Vec<u8>>, RpcError> {
         let config = json!({"commitment": CONFIRMED, "encoding": "base64", "maxSupportedTransactionVersion": ANY_VERSION});
         let found: Option<EncodedTransaction> =
             self.0.call("getTransaction", json!([signature, config])).await?;
-        Ok(found.and_then(|found| BASE64.decode(found.transaction.0).ok()).unwrap_or_default())
+        Ok(found.and_then(|found| BASE64.decode(found.transaction.0).ok()))
     }
 
     /// Returns the message that a transaction's signers have signed, or `None` if its layout is
@@ -478,7 +468,7 @@ impl SolanaBlocks {
     /// the version alone shows that the cluster did not sign it.
     async fn message(&self, signature: &str, version: &Value) -> Result<Option<Vec<u8>>, RpcError> {
         let bytes = match self.transaction(signature).await {
-            Ok(bytes) if !bytes.is_empty() => bytes,
+            Ok(Some(bytes)) if !bytes.is_empty() => bytes,
             _ if is_unsignable(version) => return Ok(None),
             Err(RpcError::Rejected { code: UNSUPPORTED_VERSION_CODE, .. }) => return Ok(None),
             Err(error) => return Err(error),

@@ -1,4 +1,5 @@
-//! Finds the origin of a transfer's marker in the transaction history, which may be incomplete.
+//! Finds the transaction that created a transfer's marker, the account that lets only one of its
+//! attempts pay. The transaction history may be incomplete.
 
 use ed25519_dalek::{Signature, VerifyingKey};
 use quorate_policy::chain::Address;
@@ -96,9 +97,8 @@ impl<'a> MarkerHistory<'a> {
     fn parse_effect(&self, found: &Value) -> Option<Effect> {
         let list = |path| found.pointer(path)?.as_array();
         let address = |key: &Value| {
-            Address::parse(key.get("pubkey")?.as_str()?)
-                .ok()
-                .filter(|address| address.solana().is_some())
+            let address = Address::parse(key.get("pubkey")?.as_str()?).ok();
+            address.filter(|address| address.solana().is_some())
         };
         let keys = list("/transaction/message/accountKeys")?;
         let keys: Vec<Address> = keys.iter().map(address).collect::<Option<_>>()?;

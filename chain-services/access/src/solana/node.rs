@@ -180,9 +180,9 @@ impl Node {
 
     pub(super) async fn slot(&self, commitment: &str) -> Result<u64, RpcError> {
         let config = &json!([{"commitment": commitment}]);
-        self.0
-            .ranked(|endpoint| async move { endpoint.call("getSlot", config.clone()).await })
-            .await
+        let read =
+            |endpoint: Endpoint| async move { endpoint.call("getSlot", config.clone()).await };
+        self.0.ranked(read).await
     }
 
     /// Returns the balance of an account.
@@ -234,10 +234,7 @@ impl Node {
     pub(super) async fn final_balances(&self, addresses: &[Address]) -> Result<Vec<u64>, RpcError> {
         let read = |endpoint: Endpoint| async move {
             let (found, _) = accounts(&endpoint, addresses, FINALIZED).await?;
-            Ok(found
-                .into_iter()
-                .map(|account| account.map_or(0, |account| account.lamports))
-                .collect())
+            Ok(found.iter().map(|found| found.as_ref().map_or(0, |info| info.lamports)).collect())
         };
         self.0.agreed(read).await
     }

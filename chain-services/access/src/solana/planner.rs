@@ -18,7 +18,7 @@ use quorate_policy::{
 use super::{
     MIN_BALANCE, SolanaDriver,
     fees::MarketPrice,
-    marker_of,
+    marker_address, marker_of,
     message::{AttemptTerms, fee},
     node::{Mint, Simulation},
     progress::next_number,
@@ -71,7 +71,7 @@ struct InFlight<'a> {
 }
 
 /// An attempt that lacks only its blockhash.
-struct Checked<'a> {
+struct PricedAttempt<'a> {
     job: &'a Job,
     number: u8,
     token: Option<SolanaToken>,
@@ -101,7 +101,8 @@ impl Budget {
         }
     }
 
-    /// Checks that the sender can pay a job and `costs` in lamports.
+    /// Checks that the sender can pay a job and `costs` in lamports, and is then empty or has its
+    /// minimum balance. Adds what a token transfer lacks to the shortfall.
     fn check(&mut self, job: &Job, costs: u64) -> Result<(), Obstacle> {
         let balance = self.lamports;
         let is_native = job.payment.asset == Asset::Native;
@@ -148,14 +149,14 @@ impl SolanaDriver {
         let price = self.market_price().await?;
         // Rounds that have started come first.
         due.sort_by_key(|due| due.number == 0);
-        let mut checked = Vec::new();
+        let mut priced = Vec::new();
         for DueJob { job, number } in due {
-            if checked.len() >= capacity.min(MAX_DRAFTS) {
+            if priced.len() >= capacity.min(MAX_DRAFTS) {
                 queued.report(job, &mut plan);
                 continue;
             }
-            match self.check(job, number, price, &mut budget).await {
-                Ok(attempt) => checked.push(attempt),
+            match self.price_attempt(job, number, price, &mut budget).await {
+                Ok(attempt) => priced.push(attempt),
                 Err(obstacle) => obstacle.report_for_token_top_up(job, &mut plan),
             }
         }
@@ -163,12 +164,12 @@ impl SolanaDriver {
             plan.top_up = Some(Amount::from_u64(budget.shortfall.saturating_add(RECLAIM_FEE)));
         }
 
-        if checked.is_empty() {
+        if priced.is_empty() {
             return Ok(plan);
         }
 
         let blockhash = self.node.blockhash().await?;
-        for Checked { job, number, token, unit_limit, unit_price } in checked {
+        for PricedAttempt { job, number, token, unit_limit, unit_price } in priced {
             match self.message(job, token, SolanaOptions { blockhash, unit_limit, unit_price }) {
                 Ok(transaction) => {
                     let marker = marker_of(job);
@@ -224,7 +225,7 @@ impl SolanaDriver {
 
     /// Blocks a job whose marker exists, although no attempt is known to have created it.
     fn report_used_marker(&self, job: &Job, plan: &mut Plan) {
-        let marker = marker_of(job).address(self.sender).unwrap_or(self.sender);
+        let marker = marker_address(job, self.sender);
         let detail = if job.has_lost_signature || job.has_signed_attempt() {
             format!(
                 "the transfer may be paid, but the endpoints do not show which transaction created marker {marker}; use endpoints with full history, and do not pay again"
@@ -240,13 +241,13 @@ impl SolanaDriver {
     }
 
     /// Checks the recipient, the funds and the fee of an attempt, and reserves the funds.
-    async fn check<'a>(
+    async fn price_attempt<'a>(
         &self,
         job: &'a Job,
         number: u8,
         market: MarketPrice,
         budget: &mut Budget,
-    ) -> Result<Checked<'a>, Obstacle> {
+    ) -> Result<PricedAttempt<'a>, Obstacle> {
         let (token, rent) = match job.payment.asset {
             Asset::SplMint(mint) => {
                 let (mint, rent) = self.check_token(job, Address::from_bytes(mint), budget).await?;
@@ -266,6 +267,7 @@ impl SolanaDriver {
             return Err(Obstacle::new(Problem::WouldRevert, detail));
         }
 
+        // The endpoint replaces the blockhash.
         let options =
             SolanaOptions { blockhash: [1; 32], unit_limit: SIMULATED_UNITS, unit_price: 0 };
         let units = match self.node.simulate(&self.message(job, token, options)?).await? {
@@ -283,7 +285,7 @@ impl SolanaDriver {
         let costs = deposits.saturating_add(fee(unit_limit, unit_price));
         budget.check(job, costs)?;
         budget.reserve(job, costs);
-        Ok(Checked { job, number, token, unit_limit, unit_price })
+        Ok(PricedAttempt { job, number, token, unit_limit, unit_price })
     }
 
     /// Checks the token balance. Returns the mint, and the rent if the recipient has no account.

@@ -1,4 +1,5 @@
-//! Reads the progress of rounds from signature statuses and markers.
+//! Reads the progress of rounds from signature statuses and markers. A marker is the account that
+//! each attempt of a transfer creates first, so none can pay once it exists.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use serde_json::json;
 
 use super::{
     history::MarkerHistory,
-    legacy_marker, marker_of,
+    legacy_marker, marker_address, marker_of,
     message::AttemptTerms,
     node::{
         AtSlot, CONFIRMED, Clock, FINALIZED, accounts, check_count, final_clock, is_blockhash_valid,
@@ -37,6 +38,14 @@ pub(super) struct Status {
     confirmation_status: Option<String>,
 }
 
+/// A job, with the facts that decide its progress if no known signature has paid.
+struct Round<'a> {
+    job: &'a Job,
+    marker: Address,
+    /// A finalized slot after which no attempt can land, once the round gets no further one.
+    expiry_slot: Option<u64>,
+}
+
 /// Returns the number of the round's next attempt, unless it gets no more.
 pub(super) fn next_number(job: &Job) -> Option<u8> {
     let next =
@@ -44,49 +53,46 @@ pub(super) fn next_number(job: &Job) -> Option<u8> {
     (next < MAX_NUMBERED_ATTEMPTS && legacy_marker(job).is_none()).then_some(next)
 }
 
-fn inclusion(hash: &str, slot: u64, attempt: Option<&AttemptRecord>) -> Inclusion {
-    let terms = attempt.and_then(|attempt| AttemptTerms::parse(&attempt.transaction));
-    Inclusion {
-        hash: hash.to_owned(),
-        block: slot,
-        fee: Amount::from_u64(terms.map_or(0, |terms| terms.fee)),
-    }
+fn inclusion(hash: &str, slot: u64, attempt: &AttemptRecord) -> Inclusion {
+    let fee = AttemptTerms::parse(&attempt.transaction).map_or(0, |terms| terms.fee);
+    Inclusion { hash: hash.to_owned(), block: slot, fee: Amount::from_u64(fee) }
 }
 
 /// Reads the progress from one endpoint. A load balancer may send each call to another node, so the
 /// slots of the answers are compared.
-pub(super) async fn view(
+pub(super) async fn read(
     endpoint: &Endpoint,
     sender: Address,
     jobs: &[Job],
 ) -> Result<Vec<Progress>, RpcError> {
-    let expiries = expiry_slots(endpoint, jobs).await?;
-    let address = |job| marker_of(job).address(sender).unwrap_or(sender);
-    let markers: Vec<Address> = jobs.iter().map(address).collect();
-    let (found, final_slot) = accounts(endpoint, &markers, FINALIZED).await?;
+    let rounds = rounds(endpoint, sender, jobs).await?;
+    let markers = Vec::from_iter(rounds.iter().map(|round| round.marker));
+    let (marker_accounts, final_slot) = accounts(endpoint, &markers, FINALIZED).await?;
     let signed = jobs.iter().flat_map(|job| &job.attempts).filter_map(|attempt| attempt.signed());
     let signatures = Vec::from_iter(signed.map(|transaction| transaction.hash.clone()));
     let statuses = statuses(endpoint, &signatures).await?;
 
     let mut all = Vec::new();
-    for (((job, expiry), marker), account) in jobs.iter().zip(expiries).zip(markers).zip(found) {
+    for (Round { job, marker, expiry_slot }, marker_account) in
+        rounds.into_iter().zip(marker_accounts)
+    {
         let LandedAttempts { paid, failed } = LandedAttempts::of(job, &statuses);
         let progress = if let Some(paid) = paid {
             paid
-        } else if account.is_some() || may_be_reclaimed(job) {
+        } else if marker_account.is_some() || may_be_reclaimed(job) {
             match progress_from_history(endpoint, job, sender, marker).await {
                 // A third party's transaction must not stop the account's other transfers.
                 Err(RpcError::Rejected { .. } | RpcError::Invalid(_)) => Progress::Used,
                 other => other?,
             }
-        } else if expiry.is_none_or(|slot| slot > final_slot) {
+        } else if expiry_slot.is_none_or(|slot| slot > final_slot) {
             Progress::Pending
         } else if let Some(failed) = failed {
             Progress::Unpaid(Problem::Reverted, failed)
         } else {
             let problem =
                 if job.is_abandoned { Problem::Expired } else { Problem::AttemptsExhausted };
-            Progress::Unpaid(problem, inclusion("", final_slot, None))
+            Progress::Unpaid(problem, Inclusion::without_transaction(final_slot))
         };
         all.push(progress);
     }
@@ -107,7 +113,7 @@ impl LandedAttempts {
         for attempt in &job.attempts {
             let Some(signed) = attempt.signed() else { continue };
             let Some(status) = statuses.get(&signed.hash) else { continue };
-            let inclusion = inclusion(&signed.hash, status.slot, Some(attempt));
+            let inclusion = inclusion(&signed.hash, status.slot, attempt);
             if status.err.is_some() {
                 landed.failed = Some(inclusion);
                 continue;
@@ -128,20 +134,25 @@ fn may_be_reclaimed(job: &Job) -> bool {
     now_ms().saturating_add(RECLAIM_MARGIN_MS) >= marker_of(job).reclaimable_from_ms()
 }
 
-/// Returns for each round that gets no more attempts a finalized slot after which none can land.
-async fn expiry_slots(endpoint: &Endpoint, jobs: &[Job]) -> Result<Vec<Option<u64>>, RpcError> {
+async fn rounds<'a>(
+    endpoint: &Endpoint,
+    sender: Address,
+    jobs: &'a [Job],
+) -> Result<Vec<Round<'a>>, RpcError> {
     let is_over = |job: &Job| job.is_abandoned || next_number(job).is_none();
-    if !jobs.iter().any(is_over) {
-        return Ok(vec![None; jobs.len()]);
-    }
-    let clock = final_clock(endpoint).await?;
-    let mut all = Vec::new();
+    let clock = if jobs.iter().any(is_over) { Some(final_clock(endpoint).await?) } else { None };
+    let mut rounds = Vec::new();
     for job in jobs {
-        all.push(if is_over(job) { expiry_slot(endpoint, clock, job).await? } else { None });
+        let expiry_slot = match clock {
+            Some(clock) if is_over(job) => expiry_slot(endpoint, clock, job).await?,
+            _ => None,
+        };
+        rounds.push(Round { job, marker: marker_address(job, sender), expiry_slot });
     }
-    Ok(all)
+    Ok(rounds)
 }
 
+/// Returns a finalized slot at which the blockhashes of all attempts have expired, if there is one.
 async fn expiry_slot(
     endpoint: &Endpoint,
     clock: Clock,
@@ -172,14 +183,14 @@ async fn progress_from_history(
 ) -> Result<Progress, RpcError> {
     let history = MarkerHistory::read(endpoint, sender, marker).await?;
     if let Some((entry, attempt)) = history.payment(job) {
-        return Ok(Progress::Final(inclusion(&entry.signature, entry.slot, Some(attempt))));
+        return Ok(Progress::Final(inclusion(&entry.signature, entry.slot, attempt)));
     }
     if may_be_reclaimed(job) {
         return Ok(Progress::Used);
     }
-    Ok(history.third_party_funding().await?.map_or(Progress::Used, |entry| {
-        Progress::Unpaid(Problem::ConflictKeyUsed, inclusion(&entry.signature, entry.slot, None))
-    }))
+    let Some(funding) = history.third_party_funding().await? else { return Ok(Progress::Used) };
+    let at = Inclusion { hash: funding.signature.clone(), block: funding.slot, fee: Amount::ZERO };
+    Ok(Progress::Unpaid(Problem::ConflictKeyUsed, at))
 }
 
 /// Returns the statuses of the signed attempts that are in a block, by signature.

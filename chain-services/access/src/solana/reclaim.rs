@@ -1,4 +1,6 @@
-//! Takes back the lamports of markers whose transfers expired more than a week ago.
+//! Takes back the lamports of markers whose transfers expired more than a week ago. A marker is
+//! the account that a transfer's payment creates. The core treats a reclaim as a cancellation,
+//! because it pays no transfer.
 
 use quorate_policy::{
     chain::Address,
@@ -81,6 +83,7 @@ impl SolanaDriver {
         let markers: Vec<_> =
             work.due_cleanups.iter().map(|seed| Marker::from_seed(seed)).collect();
         let address = |marker: &Option<Marker>| marker.as_ref()?.address(self.sender);
+        // The sender only holds the place of a malformed seed, whose balance is ignored.
         let addresses: Vec<Address> =
             markers.iter().map(|marker| address(marker).unwrap_or(self.sender)).collect();
         let balances = self.node.final_balances(&addresses).await?;

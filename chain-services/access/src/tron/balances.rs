@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    node::{self, SOLID, Simulation, post},
+    node::{self, SOLID, post},
     transaction::{TronAddress, balance_call},
 };
 use crate::{
@@ -60,11 +60,6 @@ impl TronBalances {
             return Ok(Some(account.balance.into()));
         }
         let token = TronAddress::of_token(asset).ok_or_else(misdirected)?;
-        Ok(match node::simulate(&self.0, SOLID, owner, token, &balance_call(owner)).await? {
-            Simulation::Succeeded { output, .. } => {
-                output.first_chunk().copied().map(Amount::from_be_bytes)
-            }
-            Simulation::Failed(_) => None,
-        })
+        Ok(node::simulate(&self.0, SOLID, owner, token, &balance_call(owner)).await?.amount())
     }
 }

@@ -33,7 +33,7 @@ use crate::{
 /// The number of new blocks after which the solidified height is read again.
 const FINALITY_INTERVAL: u64 = 8;
 /// The most movements, changes or inner transfers in one block. It bounds memory across calls.
-const MAX_ENTRIES: usize = 500_000;
+const MAX_RESULTS: usize = 500_000;
 const SHIELDED_TRANSFER_CONTRACT: &str = "ShieldedTransferContract";
 
 const CODEC: AddressCodec = AddressCodec {
@@ -159,12 +159,8 @@ impl TronBlocks {
         let finality_read_at = recent.or(Some(height));
         *self.cache.lock() =
             HeadCache { height, final_height, final_id, finality_read_at, newest: Some(block) };
-        Ok(Head {
-            height,
-            hash,
-            final_height,
-            finality: FinalityBasis::Hash(hex::encode(final_id)),
-        })
+        let finality = FinalityBasis::Hash(hex::encode(final_id));
+        Ok(Head { height, hash, final_height, finality })
     }
 
     /// Reads the movements and changes of a block.
@@ -188,7 +184,8 @@ impl TronBlocks {
             let added = entry.parsed.as_ref().and_then(|(transaction, receipt)| {
                 let id = receipt.id.as_str();
                 let log = &mut ChangeLog { directory, transaction: id.into(), block: &mut found };
-                let is_own = transaction.add_changes(receipt, log)?;
+                transaction.add_changes(receipt, log)?;
+                let is_own = transaction.sender().is_some_and(|sender| directory.has(sender));
                 mentions.add(transaction.mentions(&tokens, scanner), is_own.then_some(id));
                 mentions.add(receipt.mentions(&tokens, scanner), None);
                 Some(())
@@ -196,7 +193,7 @@ impl TronBlocks {
             if added.is_none() {
                 entry.add_unreadable(scanner, &mut found);
             }
-            found.movements.len().max(found.changes.len()) <= MAX_ENTRIES
+            found.movements.len().max(found.changes.len())
         };
         self.for_each_entry(&block, add).await?;
         found.mentions = mentions.into_sorted();
@@ -219,8 +216,8 @@ impl TronBlocks {
         let mut all = Vec::new();
         let mut is_saved = false;
         let add = |entry: Entry<'_>| {
-            let Some((transaction, receipt)) = entry.parsed else { return true };
-            let Some(origin) = transaction.sender() else { return true };
+            let Some((transaction, receipt)) = entry.parsed else { return all.len() };
+            let Some(origin) = transaction.sender() else { return all.len() };
             is_saved |= receipt.has_internal_transactions();
             for InnerPayment { from, to, amount } in receipt.inner_payments() {
                 if directory.has(from) || directory.has(to) {
@@ -228,7 +225,7 @@ impl TronBlocks {
                     all.push(InnerTransfer { transaction, origin, from, to, amount });
                 }
             }
-            all.len() <= MAX_ENTRIES
+            all.len()
         };
         self.for_each_entry(&block, add).await?;
         Ok(is_saved.then_some(all))
@@ -248,12 +245,12 @@ impl TronBlocks {
         Ok(block)
     }
 
-    /// Visits each transaction with its receipt. A result of `false` means that the block has more
-    /// entries than a valid one.
+    /// Visits each transaction with its receipt. `visit` returns the number of results that it
+    /// holds, and a block that gives more than [`MAX_RESULTS`] is refused.
     async fn for_each_entry(
         &self,
         block: &FullBlock,
-        mut visit: impl FnMut(Entry<'_>) -> bool,
+        mut visit: impl FnMut(Entry<'_>) -> usize,
     ) -> Result<(), RpcError> {
         let header = block.header();
         check_present(&block.transactions, header.number, &self.endpoint)?;
@@ -282,7 +279,8 @@ impl TronBlocks {
             }
 
             let parsed = transaction.zip(receipt);
-            if !visit(Entry { position, json, receipt_json: receipt_json.as_deref(), parsed }) {
+            let entry = Entry { position, json, receipt_json: receipt_json.as_deref(), parsed };
+            if visit(entry) > MAX_RESULTS {
                 return Err(self.malformed(header.number));
             }
         }
@@ -414,14 +412,14 @@ impl Transaction {
         [TRANSFER_CONTRACT.name, TRIGGER_SMART_CONTRACT.name].contains(&self.kind())
     }
 
-    /// Adds its movements and changes. Returns whether a watched address has sent it. Adds nothing
-    /// and returns `None` if no valid block can hold this transaction and receipt.
-    fn add_changes(&self, receipt: &Receipt, log: &mut ChangeLog<'_>) -> Option<bool> {
+    /// Adds its movements and changes. Adds nothing and returns `None` if no valid block can hold
+    /// this transaction and receipt.
+    fn add_changes(&self, receipt: &Receipt, log: &mut ChangeLog<'_>) -> Option<()> {
         let directory = log.directory;
         let arguments = self.arguments();
         let Some(sender) = self.sender() else {
             // Shielded transfers have no owner.
-            return (self.kind() == SHIELDED_TRANSFER_CONTRACT).then_some(false);
+            return (self.kind() == SHIELDED_TRANSFER_CONTRACT).then_some(());
         };
 
         let destination =
@@ -463,7 +461,7 @@ impl Transaction {
             log.add_transfer((sender, destination), coins);
         }
         log.add_fee(sender, receipt.fee.into());
-        Some(directory.has(sender))
+        Some(())
     }
 
     /// Returns the watched addresses in its call data. `tokens` are the known tokens' contracts, as

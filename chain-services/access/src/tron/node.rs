@@ -58,6 +58,14 @@ pub(super) enum Simulation {
     Succeeded { energy: u64, output: Vec<u8> },
 }
 
+impl Simulation {
+    /// Returns the number that a successful call has returned.
+    pub(super) fn amount(&self) -> Option<Amount> {
+        let Self::Succeeded { output, .. } = self else { return None };
+        output.first_chunk().copied().map(Amount::from_be_bytes)
+    }
+}
+
 /// The endpoints of a Tron network.
 #[derive(Clone, Debug)]
 pub(super) struct Node(Endpoints);
@@ -167,9 +175,8 @@ impl Node {
     }
 
     pub(super) async fn height(&self) -> Result<u64, RpcError> {
-        self.0
-            .ranked(|endpoint| async move { Ok(block(&endpoint, LATEST, None).await?.number) })
-            .await
+        let read = |endpoint| async move { Ok(block(&endpoint, LATEST, None).await?.number) };
+        self.0.ranked(read).await
     }
 
     /// Returns the highest solidified block that a quorum reaches. Its id and time are unverified.
@@ -242,11 +249,9 @@ impl Node {
         contract: TronAddress,
         data: &[u8],
     ) -> Result<Simulation, RpcError> {
-        self.0
-            .ranked(
-                |endpoint| async move { simulate(&endpoint, LATEST, sender, contract, data).await },
-            )
-            .await
+        let run =
+            |endpoint| async move { simulate(&endpoint, LATEST, sender, contract, data).await };
+        self.0.ranked(run).await
     }
 
     /// Returns zero if the contract is not a token.
@@ -255,11 +260,7 @@ impl Node {
         token: TronAddress,
         owner: TronAddress,
     ) -> Result<Amount, RpcError> {
-        Ok(match self.simulate(owner, token, &balance_call(owner)).await? {
-            Simulation::Succeeded { output, .. } => {
-                output.first_chunk().copied().map_or(Amount::ZERO, Amount::from_be_bytes)
-            }
-            Simulation::Failed(_) => Amount::ZERO,
-        })
+        let simulation = self.simulate(owner, token, &balance_call(owner)).await?;
+        Ok(simulation.amount().unwrap_or(Amount::ZERO))
     }
 }

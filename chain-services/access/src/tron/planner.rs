@@ -1,4 +1,5 @@
 //! Builds the transaction of each round. It cannot be replaced, so everything is checked first.
+//! Amounts of TRX are in sun, its base unit.
 
 mod amounts;
 
@@ -79,6 +80,25 @@ impl Budget {
         Cost { fee: burned.into_iter().fold(0, u64::saturating_add), left }
     }
 
+    /// Checks that the sender can pay a job and its fee. Notes what a token transfer lacks.
+    fn check(&mut self, job: &Job, fee: u64) -> Result<(), Obstacle> {
+        let balance = self.sun;
+        let needed = sun_of(job).saturating_add(fee);
+        if needed <= balance {
+            return Ok(());
+        }
+
+        if job.payment.asset != Asset::Native {
+            self.unfunded = self.unfunded.saturating_add(1);
+            self.shortfall = self.shortfall.saturating_add(needed.saturating_sub(balance));
+        }
+        let problem = if sun_of(job) > balance { Problem::NoFunds } else { Problem::NoGas };
+        let detail = format!(
+            "the sender has {balance} sun and needs {needed}, including fees of up to {fee}; fund it"
+        );
+        Err(Obstacle::new(problem, detail))
+    }
+
     fn reserve(&mut self, job: &Job, Cost { fee, left }: Cost) {
         self.resources = left;
         self.sun = self.sun.saturating_sub(fee).saturating_sub(sun_of(job));
@@ -103,10 +123,8 @@ fn would_revert(cause: &str) -> Obstacle {
 /// Blocks the jobs whose transaction is in an old block without a usable receipt.
 fn report_unexplained(work: &Workload, plan: &mut Plan) {
     for job in work.jobs.iter().filter(|job| job.progress == Progress::Used) {
-        let sent = job
-            .attempts
-            .iter()
-            .find(|attempt| job.has_lost_signature || attempt.signed().is_some());
+        let sent =
+            job.attempts.iter().find(|sent| job.has_lost_signature || sent.signed().is_some());
         // A failed transaction is also `Used` until its block has solidified.
         if let Some(sent) = sent
             && work.now_ms.saturating_sub(sent.created_ms) > MAX_BLOCK_AGE_MS
@@ -129,10 +147,8 @@ impl TronDriver {
         let PendingJobs { new, in_flight } = self.pending_jobs(work, &mut plan);
 
         let capacity = self.account.settings.max_in_flight.saturating_sub(in_flight.len());
-        let queued = Obstacle::new(
-            Problem::Queued,
-            "the sender has max_in_flight unmined transactions; wait",
-        );
+        let detail = "the sender has max_in_flight unmined transactions; wait";
+        let queued = Obstacle::new(Problem::Queued, detail);
         if new.is_empty() || capacity == 0 {
             queued.report_all(new, &mut plan);
             return Ok(plan);
@@ -219,35 +235,23 @@ impl TronDriver {
     ) -> Result<Vec<u8>, Obstacle> {
         let recipient = TronAddress::of(job.payment.recipient);
         let recipient = recipient.ok_or_else(|| would_revert("the recipient is not on Tron"))?;
-        let token = TronAddress::of_token(job.payment.asset);
-        let (energy, activation) = match token {
-            Some(token) => (self.estimate_energy(job, token, recipient, budget).await?, 0),
-            // A long queue of unfunded transfers must not cost a call each.
-            None if sun_of(job) > budget.sun => (0, 0),
-            None => (0, self.activation_fee(recipient, budget.prices).await?),
-        };
-
-        let fee_limit =
-            self.fee_limit(job, envelope, energy.saturating_mul(budget.prices.energy))?;
-        let transaction = self.encode(job, Envelope { fee_limit, ..envelope })?;
-
-        let Cost { fee, left } = budget.cost(job, &transaction, fee_limit);
-        let fee = fee.saturating_add(activation);
-        let balance = budget.sun;
-        let needed = sun_of(job).saturating_add(fee);
-        if needed > balance {
-            if token.is_some() {
-                budget.unfunded = budget.unfunded.saturating_add(1);
-                budget.shortfall = budget.shortfall.saturating_add(needed.saturating_sub(balance));
-            }
-            let problem = if sun_of(job) > balance { Problem::NoFunds } else { Problem::NoGas };
-            let detail = format!(
-                "the sender has {balance} sun and needs {needed}, including fees of up to {fee}; fund it"
-            );
-            return Err(Obstacle::new(problem, detail));
+        let mut energy_fee = 0;
+        let mut activation_fee = 0;
+        if let Some(token) = TronAddress::of_token(job.payment.asset) {
+            let energy = self.estimate_energy(job, token, recipient, budget).await?;
+            energy_fee = energy.saturating_mul(budget.prices.energy);
+        } else if sun_of(job) <= budget.sun {
+            // An unfunded transfer is refused below. A long queue of them must not cost a call each.
+            activation_fee = self.activation_fee(recipient, budget.prices).await?;
         }
 
-        budget.reserve(job, Cost { fee, left });
+        let fee_limit = self.fee_limit(job, envelope, energy_fee)?;
+        let transaction = self.encode(job, Envelope { fee_limit, ..envelope })?;
+
+        let mut cost = budget.cost(job, &transaction, fee_limit);
+        cost.fee = cost.fee.saturating_add(activation_fee);
+        budget.check(job, cost.fee)?;
+        budget.reserve(job, cost);
         Ok(transaction)
     }
 
@@ -256,27 +260,35 @@ impl TronDriver {
         encoded.ok_or_else(|| would_revert("no Tron transaction can pay this amount"))
     }
 
-    /// Returns twice the estimated cost of energy, as far as the cap allows. A token transfer costs
-    /// about that much if the recipient's balance has become zero by then. A sweep gets only a fifth
-    /// more than the estimate, because the unused part of its top-up stays behind.
+    /// Returns the most that the transaction may spend on energy: the estimate with a margin, as far
+    /// as the cap leaves room beside the other fees.
     fn fee_limit(&self, job: &Job, envelope: Envelope, estimate: u64) -> Result<u64, Obstacle> {
-        let is_sweep = job.payment.recipient.to_string() == self.account.main.address;
-        let margin = if is_sweep { estimate / 5 } else { estimate };
         let cap = saturating_u64(job.fee_cap);
-        let wanted = estimate.saturating_add(margin).min(cap).min(i64::MAX.unsigned_abs());
-        let trial = self.encode(job, Envelope { fee_limit: wanted, ..envelope })?;
-        let decoded =
-            self.account.wallet.decode(&trial).map_err(|error| would_revert(&error.to_string()))?;
-        // Nodes count this much for bandwidth, a memo and a new account.
-        let allowance = saturating_u64(decoded.fee_max).saturating_sub(wanted);
-        let needed = estimate.saturating_add(allowance);
+        let wanted = self.with_margin(job, estimate).min(cap).min(i64::MAX.unsigned_abs());
+        let other_fees = self.other_fees(job, Envelope { fee_limit: wanted, ..envelope })?;
+        let needed = estimate.saturating_add(other_fees);
         if needed > cap {
             let detail = format!(
                 "the fee of up to {needed} sun is above the cap of {cap}; cancel the transfer, and choose a higher cap"
             );
             return Err(Obstacle::new(Problem::FeeAboveCap, detail));
         }
-        Ok(wanted.min(cap.saturating_sub(allowance)))
+        Ok(wanted.min(cap.saturating_sub(other_fees)))
+    }
+
+    /// Doubles an energy fee, because a token transfer costs about that much if the recipient's
+    /// balance has become zero by then. A sweep gets only a fifth more, because the unused part of
+    /// its top-up stays behind.
+    fn with_margin(&self, job: &Job, estimate: u64) -> u64 {
+        let is_sweep = job.payment.recipient.to_string() == self.account.main.address;
+        estimate.saturating_add(if is_sweep { estimate / 5 } else { estimate })
+    }
+
+    /// Returns the fees that nodes count besides energy: for bandwidth, a memo and a new account.
+    fn other_fees(&self, job: &Job, envelope: Envelope) -> Result<u64, Obstacle> {
+        let decoded = self.account.wallet.decode(&self.encode(job, envelope)?);
+        let decoded = decoded.map_err(|error| would_revert(&error.to_string()))?;
+        Ok(saturating_u64(decoded.fee_max).saturating_sub(envelope.fee_limit))
     }
 
     /// Checks the recipient of TRX, and returns the fee for creating its account.

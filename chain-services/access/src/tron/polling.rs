@@ -132,7 +132,7 @@ impl TronDriver {
     ) -> Result<Progress, RpcError> {
         let sender = self.sender;
         let view = |endpoint: Endpoint| async move {
-            Ok(vec![progress::view(&endpoint, solid, sender, job, transaction).await?])
+            Ok(vec![progress::read(&endpoint, solid, sender, job, transaction).await?])
         };
         let mut agreed = agreed_progress(&self.account.endpoints, 1, view).await?;
         Ok(agreed.pop().unwrap_or(Progress::Pending))

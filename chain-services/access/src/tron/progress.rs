@@ -1,6 +1,5 @@
 //! Reads the progress of a round from one endpoint's receipts.
 
-use quorate_policy::amount::Amount;
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -35,7 +34,7 @@ const PROBES: [Probe; 3] = [Probe::HasOldBlocks, Probe::LacksTransaction, Probe:
 
 /// Reads the progress from one endpoint. `shared_solid` only saves calls: every result rests on
 /// this endpoint's own answers.
-pub(super) async fn view(
+pub(super) async fn read(
     endpoint: &Endpoint,
     shared_solid: Block,
     sender: TronAddress,
@@ -68,8 +67,7 @@ pub(super) async fn view(
         Some(_) => Progress::Used,
         None if is_expired => {
             check_history(endpoint, solid, transaction).await?;
-            let at = Inclusion { hash: String::new(), block: solid.number, fee: Amount::ZERO };
-            Progress::Unpaid(Problem::Expired, at)
+            Progress::Unpaid(Problem::Expired, Inclusion::without_transaction(solid.number))
         }
         None => Progress::Pending,
     })

@@ -109,10 +109,8 @@ impl Log {
             text.len() == digits
                 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
         };
-        let is_other_event = self
-            .topics
-            .first()
-            .is_some_and(|topic| *topic != hex::encode(Transfer::SIGNATURE_HASH));
+        let transfer = hex::encode(Transfer::SIGNATURE_HASH);
+        let is_other_event = self.topics.first().is_some_and(|topic| *topic != transfer);
         is_hex(&self.address, 40)
             && self.topics.iter().all(|topic| is_hex(topic, 64))
             && (is_other_event || (self.topics.len() == 3 && is_hex(&self.data, 64)))
@@ -179,11 +177,8 @@ impl Receipt {
             self.inner_payments().into_iter().flat_map(|payment| [payment.from, payment.to]);
         let mut found = Vec::from_iter(parties.filter(|party| scanner.directory.has(*party)));
         let is_transfer = |log: &Log| {
-            tokens.contains(&log.address)
-                && log
-                    .topics
-                    .first()
-                    .is_some_and(|topic| topic.parse() == Ok(Transfer::SIGNATURE_HASH))
+            let event = log.topics.first().and_then(|topic| topic.parse().ok());
+            tokens.contains(&log.address) && event == Some(Transfer::SIGNATURE_HASH)
         };
         for log in self.log.iter().filter(|log| !is_transfer(log)) {
             for part in log.topics.iter().chain([&log.data]) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_chain_access::{
-    capabilities::{OLD_STATE, RECENT_STATE, RECENT_STATE_AGE, TRACES},
+    capabilities::{Capability, OLD_STATE, RECENT_STATE, RECENT_STATE_AGE, TRACES},
     evm::MAX_BALANCES,
     families,
     settings::ChainSettings,
@@ -16,7 +16,8 @@ use crate::settings::WatchSettings;
 /// The blocks whose state an ordinary node keeps (go-ethereum, `TriesInMemory`).
 const RECENT_STATES: u32 = 128;
 
-/// The rotation over the addresses of one chain.
+/// The watcher's *rotation* on one chain: it reads every address's balance in turn, to find coins
+/// that no block has shown.
 #[derive(Clone, Copy)]
 pub(super) struct Rotation {
     calls_per_day: u32,
@@ -43,7 +44,7 @@ impl Rotation {
         }
     }
 
-    /// Returns the time that it takes to read every address's coins, with four calls in five.
+    /// Returns the time that it takes to read every address's coins, with four fifths of its calls.
     fn period(self) -> Duration {
         let calls = self.addresses.div_ceil(u64::try_from(MAX_BALANCES).unwrap_or(1));
         let seconds = calls.saturating_mul(SECONDS_PER_DAY * 5 / 4);
@@ -66,13 +67,9 @@ pub(super) fn contract_deposits(
     endpoints: &[&Check],
 ) -> Option<String> {
     let has_quorum = |name| {
-        let has = |check: &&&Check| {
-            check
-                .capabilities
-                .iter()
-                .any(|capability| capability.name == name && capability.supported == Some(true))
-        };
-        endpoints.iter().filter(has).count() >= settings.rpc.quorum
+        let is_supported = |found: &Capability| found.name == name && found.supported == Some(true);
+        let capable = endpoints.iter().filter(|check| check.capabilities.iter().any(is_supported));
+        capable.count() >= settings.rpc.quorum
     };
 
     match families::name(settings.chain) {
@@ -122,7 +119,7 @@ fn on_evm(rotation: Rotation, kept: Duration, has_traces: bool) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_chain_access::{capabilities::Capability, settings::RpcSettings};
+    use quorate_chain_access::settings::RpcSettings;
     use quorate_policy::chain::Chain;
 
     use super::*;

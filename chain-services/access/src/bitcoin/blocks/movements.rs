@@ -111,16 +111,11 @@ fn add_outflows(tx: &Transaction, inputs: &[&WatchedCoin], log: &mut ChangeLog<'
 
         let value = (Asset::Native, amount.into());
         let recipients = distinct(recipients.into_iter());
-        log.add_movement(Movement {
-            exact: Some(fingerprint(directory.chain, log.transaction.as_bytes())),
-            ..Movement::new(
-                MovementKind::Transaction,
-                first.address,
-                &log.transaction,
-                value,
-                recipients,
-            )
-        });
+        let txid = &log.transaction;
+        let exact = Some(fingerprint(directory.chain, txid.as_bytes()));
+        let outflow =
+            Movement::new(MovementKind::Transaction, first.address, txid, value, recipients);
+        log.add_movement(Movement { exact, ..outflow });
     }
 }
 
@@ -159,13 +154,8 @@ fn add_deposits(
             && let Some(from) = senders_of_deposit(to)
         {
             let coins = (Asset::Native, value.into());
-            let movement = Movement::new(
-                MovementKind::Deposit,
-                to,
-                &log.transaction,
-                coins,
-                from.iter().copied(),
-            );
+            let from = from.iter().copied();
+            let movement = Movement::new(MovementKind::Deposit, to, &log.transaction, coins, from);
             deposit = Some(log.add_movement(movement));
         }
         payments.push(Payment { to, value, deposit });

@@ -40,12 +40,8 @@ impl AmountReader for BitcoinDriver {
             let is_main = self.keys.sender.script == self.keys.change.script;
             let inputs = if is_main { 1 } else { coins.len().max(1) };
             let fee = self.fee_for(inputs, self.fee_rates(tip).await?.market);
-            Ok(Quote {
-                balance: total(&coins).into(),
-                fee: fee.into(),
-                reserve: Amount::ZERO,
-                block,
-            })
+            let balance = total(&coins).into();
+            Ok(Quote { balance, fee: fee.into(), reserve: Amount::ZERO, block })
         })
     }
 

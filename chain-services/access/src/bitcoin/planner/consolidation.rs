@@ -219,7 +219,7 @@ impl BitcoinDriver {
     ) -> Result<(), Obstacle> {
         let Some(first) = selection.coins.first() else { return Ok(()) };
         let input = |coin: &Coin| inputs.get(&coin.outpoint).cloned().unwrap_or_default();
-        let transaction = self.keys.psbt_with(input, &payments(jobs)?, selection)?;
+        let transaction = self.keys.psbt(input, &payments(jobs)?, selection)?;
         let key = conflict_key(self.account.chain, first.outpoint);
         let claims = jobs.iter().map(|job| (job.id, key)).collect();
         step.plan.drafts.push(Draft { transaction, number: 0, claims });
@@ -228,6 +228,7 @@ impl BitcoinDriver {
 }
 
 /// Returns a coin that an attempt spends. A restarted relayer knows deposit coins only from there.
+/// Its height is unknown, and is not used.
 pub(super) fn spent_coin(attempt: &AttemptTransaction, outpoint: OutPoint) -> Option<Coin> {
     let value = attempt.details.get(&outpoint)?.witness_utxo.as_ref()?.value.to_sat();
     Some(Coin { outpoint, value, height: 0, is_coinbase: false })

@@ -45,13 +45,17 @@ impl BitcoinDriver {
         let Some(first) = selection.coins.first() else { return Ok(()) };
 
         let funding = self.funding_transactions(&selection.coins).await?;
-        let transaction = self.keys.psbt(&funding, payments, selection)?;
+        let input = |coin: &Coin| {
+            self.keys.sender.input(coin.value, funding.get(&coin.outpoint.txid).cloned())
+        };
+        let transaction = self.keys.psbt(input, payments, selection)?;
         check_size(transaction.len())?;
 
         let key = conflict_key(self.account.chain, first.outpoint);
         let claims = jobs.iter().map(|job| (job.id, key)).collect();
         step.plan.drafts.push(Draft { transaction, number: 0, claims });
         step.free.retain(|coin| !selection.coins.contains(coin));
+        // The change of a batch that has started is awaited already.
         if reused == 0 && self.keys.change.script == self.keys.sender.script {
             step.await_change(selection.change);
         }

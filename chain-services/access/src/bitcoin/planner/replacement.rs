@@ -6,11 +6,13 @@ use super::{AVOID_MS, Attempt, Batch, Step, consolidation::spent_coin, payments}
 use crate::{
     bitcoin::{
         BitcoinDriver,
+        coins::Coin,
         fees::TARGET_BLOCKS,
         may_pay,
         node::Spends,
         selection::{Replaced, Spending, rate_of},
         spends::KeyState,
+        transaction::AttemptTransaction,
     },
     driver::{AttemptRecord, AttemptState, Job, Problem, Progress},
     obstacle::{Obstacle, saturating_u64},
@@ -36,24 +38,17 @@ impl BitcoinDriver {
             return Ok(());
         }
         let sent = batch.attempts.iter().rfind(|attempt| attempt.record.signed().is_some());
-        let Some(base) = sent.or_else(|| batch.attempts.last()) else { return Ok(()) };
-        let base = &base.transaction;
-
-        // The conflict key comes first, and then the other inputs that are still unspent.
-        let is_consolidation = batch.jobs.iter().any(|job| self.is_consolidation(job));
-        let coin = |input: &OutPoint| {
-            if is_consolidation { spent_coin(base, *input) } else { self.coins.get(input) }
-        };
-        let Some(key_coin) = coin(&batch.key) else { return Ok(()) };
-        let mut required = vec![key_coin];
-        required.extend(base.inputs.iter().filter(|input| **input != batch.key).filter_map(coin));
+        let Some(previous) = sent.or_else(|| batch.attempts.last()) else { return Ok(()) };
+        let previous = &previous.transaction;
+        let Some(mut required) = self.reused_coins(batch, previous) else { return Ok(()) };
+        let is_consolidation = self.has_consolidation(batch);
 
         let mut rate = step.rates.market;
         let mut replaces = None;
         let mut is_pooled = false;
         // If something else has spent one of its inputs, the sent attempt is invalid.
         if let Some(sent) = sent
-            && required.len() == base.inputs.len()
+            && required.len() == previous.inputs.len()
         {
             let Some(replacement) = self.replacement_of(sent, batch, step).await? else {
                 return Ok(());
@@ -67,13 +62,13 @@ impl BitcoinDriver {
         // No coin set follows the deposit addresses, so the endpoints are asked about their coins.
         if is_consolidation && !is_pooled {
             self.remove_spent(&mut required).await?;
-            if required.len() != base.inputs.len() {
+            if required.len() != previous.inputs.len() {
                 replaces = None;
             }
         }
 
         // A cancellation pays no job.
-        let (jobs, fee_cap) = if is_cancelled(batch) {
+        let (jobs, fee_cap) = if must_cancel(batch) {
             let Some(fee_cap) = self.cancellation_fee_cap(batch, step).await? else {
                 return Ok(());
             };
@@ -92,10 +87,26 @@ impl BitcoinDriver {
         if is_consolidation {
             let selection =
                 Spending { available: &[], ..spending }.select_above(self.fee_floor())?;
-            return self.draft_consolidation(&jobs, &selection, &base.details, step);
+            return self.draft_consolidation(&jobs, &selection, &previous.details, step);
         }
         let selection = spending.select_above(self.fee_floor())?;
         self.draft(&jobs, &payments, &selection, required.len(), step).await
+    }
+
+    /// Returns an attempt's coins, with the conflict key first, except those known to be spent.
+    /// Returns `None` if the conflict key is among those.
+    fn reused_coins(&self, batch: &Batch<'_>, attempt: &AttemptTransaction) -> Option<Vec<Coin>> {
+        let is_consolidation = self.has_consolidation(batch);
+        let coin = |input: &OutPoint| {
+            if is_consolidation { spent_coin(attempt, *input) } else { self.coins.get(input) }
+        };
+        let mut coins = vec![coin(&batch.key)?];
+        coins.extend(attempt.inputs.iter().filter(|input| **input != batch.key).filter_map(coin));
+        Some(coins)
+    }
+
+    fn has_consolidation(&self, batch: &Batch<'_>) -> bool {
+        batch.jobs.iter().any(|job| self.is_consolidation(job))
     }
 
     /// Returns the terms for replacing a sent attempt, or `None` while it should stay.
@@ -113,7 +124,7 @@ impl BitcoinDriver {
             self.account.tracker.note_underpriced(paid.into());
         }
 
-        let starts_cancellation = is_cancelled(batch) && !record.is_cancellation();
+        let starts_cancellation = must_cancel(batch) && !record.is_cancellation();
         let is_stopped = starts_cancellation && batch.jobs.iter().any(|job| job.is_stopped);
         let is_outbid =
             step.rates.market > paid || rejection == Some(ErrorClass::ReplacementUnderpriced);
@@ -222,7 +233,8 @@ impl BitcoinDriver {
         Ok(())
     }
 
-    /// Returns the fees that a replacement evicts. Another party's transaction is never replaced.
+    /// Returns the fees that a replacement evicts; zero if no attempt is in the mempool. Another
+    /// party's transaction is never replaced.
     async fn fees_to_outbid(&self, batch: &Batch<'_>) -> Result<u64, Obstacle> {
         for attempt in batch.attempts.iter().rev() {
             if let Some(fees) = self.chain.node.evicted_fees(attempt.transaction.txid).await? {
@@ -255,7 +267,7 @@ fn is_busy(batch: &Batch<'_>, now_ms: u64) -> bool {
 }
 
 /// Returns whether the batch's next attempt must be a cancellation.
-fn is_cancelled(batch: &Batch<'_>) -> bool {
+fn must_cancel(batch: &Batch<'_>) -> bool {
     batch.is_abandoned() || is_unpayable(batch)
 }
 

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{APPROVAL_EVENTS, Grant, PERMIT2, Standard};
+use super::{APPROVAL_EVENTS, Candidate, PERMIT2, Standard};
 use crate::{
     evm::logs::{Log, contracts_of},
     rpc::{Endpoint, ErrorClass, RpcError},
@@ -47,8 +47,8 @@ pub struct OwnerScan {
     pub(super) next: u64,
     /// Whether the last query ended at the chain's head.
     is_at_head: bool,
-    pub(super) known: BTreeSet<Grant>,
-    pub(super) unknown: BTreeSet<Grant>,
+    pub(super) known: BTreeSet<Candidate>,
+    pub(super) unknown: BTreeSet<Candidate>,
     /// The block of the newest event of a known token.
     pub(super) changed_at: u64,
     /// The tokens that were known when a candidate was first dropped.
@@ -80,9 +80,10 @@ impl OwnerScan {
     }
 
     fn add(&mut self, log: &Log, last: u64, tokens: &BTreeSet<Asset>) {
-        let Some(grant) = Grant::of(log) else { return };
+        let Some(candidate) = Candidate::of(log) else { return };
         // Only the owner can cause an event of Permit2.
-        let (grants, limit) = if grant.is_among(tokens) || grant.standard == Standard::Permit2 {
+        let is_trusted = candidate.is_among(tokens) || candidate.standard == Standard::Permit2;
+        let (candidates, limit) = if is_trusted {
             let height = log.block_number.map_or(last, |number| last.min(number.to()));
             self.changed_at = self.changed_at.max(height);
             (&mut self.known, MAX_KNOWN)
@@ -91,11 +92,11 @@ impl OwnerScan {
         };
 
         // Anybody can make some tokens report an allowance of zero, by transferring nothing.
-        if log.data.first_chunk() == Some(&[0; 32]) || grants.contains(&grant) {
+        if log.data.first_chunk() == Some(&[0; 32]) || candidates.contains(&candidate) {
             return;
         }
-        if grants.len() < limit {
-            grants.insert(grant);
+        if candidates.len() < limit {
+            candidates.insert(candidate);
         } else {
             self.mark_overflowed(tokens);
         }

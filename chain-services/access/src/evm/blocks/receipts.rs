@@ -87,7 +87,7 @@ pub(super) struct BlockResults {
     /// The watched addresses in all other logs.
     pub(super) mentions: BTreeSet<ChainAddress>,
     /// The result in each receipt that was read; `None` if it has no status.
-    statuses: HashMap<B256, Option<Execution>>,
+    executions: HashMap<B256, Option<Execution>>,
     /// The watched senders in those receipts.
     senders: HashMap<B256, Address>,
     /// The watched recipients in those receipts.
@@ -179,7 +179,7 @@ impl BlockResults {
     fn add_receipt(&mut self, receipt: Receipt, scanner: &MentionScanner<'_>) {
         let directory = scanner.directory;
         // A repeated receipt would be a second deposit.
-        let Entry::Vacant(entry) = self.statuses.entry(receipt.transaction_hash) else { return };
+        let Entry::Vacant(entry) = self.executions.entry(receipt.transaction_hash) else { return };
         entry.insert(receipt.execution(directory));
 
         if let Some(sender) = receipt.from
@@ -298,7 +298,7 @@ impl ReceiptReader {
                 return Err(self.endpoint.invalid(cause));
             }
             let is_missing =
-                |hash: &B256| !results.statuses.contains_key(hash) && results.is_readable(*hash);
+                |hash: &B256| !results.executions.contains_key(hash) && results.is_readable(*hash);
             if transactions.iter().any(is_missing) {
                 return Err(self.incomplete(block));
             }
@@ -333,7 +333,7 @@ impl ReceiptReader {
         transaction: B256,
         scanner: &MentionScanner<'_>,
     ) -> Result<Option<Execution>, RpcError> {
-        let execution = match results.statuses.get(&transaction) {
+        let execution = match results.executions.get(&transaction) {
             Some(known) => *known,
             None if !results.is_readable(transaction) => None,
             None => self.receipt(results, block, transaction, scanner).await?.and_then(|receipt| {
@@ -351,6 +351,7 @@ impl ReceiptReader {
         self.endpoint.invalid(format_args!("the receipts of block {} are incomplete", block.number))
     }
 
+    /// Returns `None` if the method is switched off, paused or refused.
     async fn block_receipts(
         &self,
         block: &FullBlock,

@@ -1,14 +1,13 @@
 //! The little that is known of a transaction whose fields or receipt cannot be read.
 
-use alloy_consensus::TxEnvelope;
 use alloy_primitives::{Address, B256};
 use serde_json::value::RawValue;
 
-use super::{Transaction, own_transaction, receipts::BlockResults};
+use super::{Transaction, own_transaction, receipts::BlockResults, signed_fingerprint};
 use crate::{
     evm::logs::account,
     mentions::MentionScanner,
-    movement::{Block, Movement, fingerprint},
+    movement::{Block, Movement},
     unreadable::{UnreadableTransaction, field},
 };
 
@@ -40,9 +39,7 @@ pub(super) fn add_unreadable(
             block.movements.push(match tx {
                 Some(tx) => own_transaction(directory.chain, json, tx, tokens),
                 None => {
-                    let signed = serde_json::from_str::<TxEnvelope>(json.get()).ok();
-                    let exact = signed
-                        .map(|tx| fingerprint(directory.chain, tx.signature_hash().as_slice()));
+                    let exact = signed_fingerprint(directory.chain, json);
                     Movement::unreadable(sender, &hash.to_string(), exact)
                 }
             });

@@ -7,7 +7,7 @@ use quorate_policy::{amount::Amount, chain::Asset, payload::TransferIntent};
 
 use super::{Slots, gas::GasLimits};
 use crate::{
-    driver::{Blocked, Job, Plan, Problem},
+    driver::{Job, Problem},
     evm::{
         chain::ChainReader,
         extra_fees::ExtraFees,
@@ -16,6 +16,7 @@ use crate::{
         shared::SharedChain,
         transaction::{Call, UnsignedTransaction, to_amount, to_u256},
     },
+    obstacle::Obstacle,
     rpc::RpcError,
 };
 
@@ -23,39 +24,9 @@ use crate::{
 /// account has. A transfer gets few top-ups, so they must grow quickly.
 const BLIND_TOP_UP_FACTOR: u64 = 4;
 
-/// The reason that an attempt cannot be made now.
-#[derive(Clone, Debug)]
-pub(super) struct Obstacle {
-    pub(super) problem: Problem,
-    pub(super) detail: String,
-    /// The amount of the coin that would remove it.
-    pub(super) top_up: Option<Amount>,
-}
-
-impl Obstacle {
-    pub(super) const fn new(problem: Problem, detail: String) -> Self {
-        Self { problem, detail, top_up: None }
-    }
-
-    /// Lists the job as blocked.
-    pub(super) fn report(self, job: &Job, plan: &mut Plan) {
-        plan.blocked.push(Blocked { id: job.id, problem: self.problem, detail: self.detail });
-        if let Some(top_up) = self.top_up {
-            plan.top_up.get_or_insert(top_up);
-            plan.unfunded.push(job.id);
-        }
-    }
-
-    fn no_gas(missing: U256) -> Self {
-        let detail = format!("the account lacks {missing} wei for gas; fund it");
-        Self { problem: Problem::NoGas, detail, top_up: Some(to_amount(missing)) }
-    }
-}
-
-impl From<RpcError> for Obstacle {
-    fn from(error: RpcError) -> Self {
-        Self::new(Problem::of_rpc_error(&error), format!("failed to simulate it: {error}"))
-    }
+fn no_gas(missing: U256) -> Obstacle {
+    let detail = format!("the account lacks {missing} wei for gas; fund it");
+    Obstacle { problem: Problem::NoGas, detail, top_up: Some(to_amount(missing)) }
 }
 
 /// The bounds on the price of an attempt.
@@ -135,6 +106,7 @@ impl Budget {
         Ok(budget)
     }
 
+    /// Reads a token's balance once in each step. A failure is kept too, and returned again.
     pub(super) async fn read_token(
         &mut self,
         reader: &ChainReader,
@@ -184,7 +156,7 @@ impl Budget {
     /// Checks that the account can still pay for the next transaction, which costs up to `cost`.
     pub(super) fn check_gas(&self, cost: U256) -> Result<(), Obstacle> {
         let balance = self.coins();
-        if balance < cost { Err(Obstacle::no_gas(cost.saturating_sub(balance))) } else { Ok(()) }
+        if balance < cost { Err(no_gas(cost.saturating_sub(balance))) } else { Ok(()) }
     }
 
     /// Returns the obstacle of a call that the chain rejects for its funds, although they cover
@@ -216,6 +188,7 @@ impl Budget {
     ///
     /// The terms and the price use one floor, because other accounts raise the chain's during a step.
     pub(super) fn first_terms(&self, job: &Job) -> PriceTerms {
+        // The floor is twice the rejected tip.
         let rejected_tip =
             (self.floor > 0 && job.payment.fee_cap.is_some()).then_some(self.floor / 2);
         PriceTerms { cap: to_u256(job.fee_cap), rejected_tip, ..PriceTerms::default() }
@@ -292,6 +265,6 @@ impl Budget {
         {
             return Ok((fees, total(fees.max).saturating_add(fixed)));
         }
-        Err(Obstacle::no_gas(total(wanted.max).saturating_add(fixed).saturating_sub(funds)))
+        Err(no_gas(total(wanted.max).saturating_add(fixed).saturating_sub(funds)))
     }
 }

@@ -5,18 +5,14 @@ use std::collections::{BTreeSet, HashMap};
 use alloy_rpc_types_eth::BlockNumberOrTag;
 use quorate_policy::{chain::Address, ethereum::decoder::attempt::MIN_COIN_GAS};
 
-use super::{
-    Planner, Step,
-    budget::{Obstacle, PriceTerms},
-    gas::coin_gas_limit,
-};
+use super::{Planner, Step, budget::PriceTerms, gas::coin_gas_limit};
 use crate::{
     driver::{AttemptState, Blocked, Job, Problem, Progress},
     evm::{
         nonces::Slot,
         transaction::{Call, UnsignedTransaction, to_u256},
     },
-    obstacle,
+    obstacle::Obstacle,
     rpc::RpcError,
     time::to_ms,
 };
@@ -48,12 +44,13 @@ impl Planner {
         Ok(())
     }
 
+    /// A gap is due after `cancel_after`, or sooner if no request is expected to fill it.
     async fn gaps(&mut self, step: &Step<'_>) -> Result<Gaps, RpcError> {
         let drafts = step.plan.drafts.iter();
         let drafts = drafts.filter_map(|draft| UnsignedTransaction::decode(&draft.transaction));
         let drafted: BTreeSet<u64> = drafts.map(|transaction| transaction.nonce).collect();
         let now = step.work.monotonic_now;
-        let window = step.head.mined..self.window_end(step.head);
+        let window = step.head.next_nonce..self.window_end(step.head);
 
         let mut due = BTreeSet::new();
         let mut lasting = BTreeSet::new();
@@ -70,7 +67,7 @@ impl Planner {
             let is_released = self.history.is_released(step.slots, nonce)
                 && age_ms >= to_ms(self.settings.replace_after);
             let has_waited = age_ms >= to_ms(self.settings.cancel_after);
-            if (slot.is_some_and(Slot::is_dead) || is_released || has_waited)
+            if (slot.is_some_and(Slot::is_given_up) || is_released || has_waited)
                 && !drafted.contains(&nonce)
             {
                 due.insert(nonce);
@@ -106,7 +103,7 @@ impl Planner {
 
         // Non-signing commitments end an unsigned round without a fee, so they get some time.
         let is_due = slot.signed_fees().is_some()
-            || (slot.is_dead() && has_waited(self.settings.replace_after));
+            || (slot.is_given_up() && has_waited(self.settings.replace_after));
         let is_abandoned = job.is_abandoned || self.is_outpriced_sweep(job, step);
         (job.is_stopped && is_due) || (is_abandoned && has_waited(self.settings.cancel_after))
     }
@@ -122,7 +119,7 @@ impl Planner {
             let Some(job) = slot.job else { continue };
             if let Some(relearnt) = relearnt {
                 if !job.is_on_hold {
-                    obstacle::Obstacle::behind_relearnt(relearnt).report(job, &mut step.plan);
+                    Obstacle::behind_relearnt(relearnt).report(job, &mut step.plan);
                 }
                 continue;
             }
@@ -130,10 +127,11 @@ impl Planner {
             let detail = match first_gap {
                 Some(gap) => format!("nonce {gap} is unused; it must be sent or cancelled"),
                 None => {
-                    format!("its nonce is {nonce}, and the account's next is {}", step.head.mined)
+                    let next = step.head.next_nonce;
+                    format!("its nonce is {nonce}, and the account's next is {next}")
                 }
             };
-            step.plan.blocked.push(Blocked { id: job.id, problem: Problem::NonceGap, detail });
+            Obstacle::new(Problem::NonceGap, detail).report(job, &mut step.plan);
         }
     }
 
@@ -142,14 +140,11 @@ impl Planner {
     fn is_outpriced_sweep(&self, job: &Job, step: &Step<'_>) -> bool {
         let is_outpriced =
             |blocked: &Blocked| blocked.id == job.id && blocked.problem == Problem::FeeAboveCap;
+        let is_waiting = |other: &Job| other.id != job.id && other.progress == Progress::Pending;
         self.main.is_some_and(|main| job.payment.recipient == Address::Ethereum(main.into_array()))
             && job.payment.fee_cap.is_some()
             && step.plan.blocked.iter().any(is_outpriced)
-            && step
-                .work
-                .jobs
-                .iter()
-                .any(|other| other.id != job.id && other.progress == Progress::Pending)
+            && step.work.jobs.iter().any(is_waiting)
     }
 
     async fn cancel_nonce(&self, step: &mut Step<'_>, nonce: u64) -> Result<(), RpcError> {
@@ -169,14 +164,14 @@ impl Planner {
         }
 
         let terms = PriceTerms::replacing(slot, to_u256(cap));
-        let is_withheld = slot.is_stopped() && !is_cancelled;
+        let may_be_withheld = slot.is_stopped() && !is_cancelled;
         let call = Call::cancelling(self.sender.address);
 
         let Step { reader, head, .. } = *step;
         let budget = step.budget().await?;
         let is_priced = !is_rejected
             && slot.signed_fees().is_some_and(|fees| !budget.market.is_underpriced(fees));
-        if is_cancelled && is_priced && nonce != head.mined {
+        if is_cancelled && is_priced && nonce != head.next_nonce {
             return Ok(());
         }
 
@@ -186,7 +181,7 @@ impl Planner {
             Err(error) => return Err(error),
         };
         let mut priced = budget.price(call.clone(), gas, terms);
-        if priced.is_err() && is_withheld {
+        if priced.is_err() && may_be_withheld {
             // The attempt cannot be outbid. This takes its place if the mempools drop it.
             priced = budget.price(call, gas, PriceTerms { replaced: None, ..terms });
         }
@@ -218,7 +213,7 @@ impl Planner {
         for record in &step.work.cancellations {
             let nonce = UnsignedTransaction::decode(&record.transaction).map(|tx| tx.nonce);
             let age_ms = record.age_ms(step.work.now_ms);
-            if nonce.is_none_or(|nonce| nonce < step.head.mined) {
+            if nonce.is_none_or(|nonce| nonce < step.head.next_nonce) {
                 let seen_at = self.mined_cancellations.get(&record.id).copied();
                 mined.insert(record.id, seen_at.unwrap_or(step.head.height));
             } else if matches!(record.state, AttemptState::Refused { .. })

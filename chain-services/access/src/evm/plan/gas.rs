@@ -5,13 +5,13 @@ use quorate_policy::{
     ethereum::decoder::attempt::{MIN_COIN_GAS, MIN_TOKEN_GAS},
 };
 
-use super::budget::Obstacle;
 use crate::{
     driver::Problem,
     evm::{
         chain::{ChainReader, Simulation},
         transaction::Call,
     },
+    obstacle::Obstacle,
     rpc::RpcError,
 };
 
@@ -66,16 +66,22 @@ pub(super) async fn simulate(
     call: &Call,
     height: u64,
 ) -> Result<GasLimits, Obstacle> {
-    match reader.simulate(call, height).await? {
-        Simulation::Uses(gas) => checked_gas_limits(reader, chain_id, call, gas, height).await?,
+    let failed = |error: RpcError| {
+        Obstacle::new(Problem::of_rpc_error(&error), format!("failed to simulate it: {error}"))
+    };
+    match reader.simulate(call, height).await.map_err(failed)? {
+        Simulation::Uses(gas) => {
+            checked_gas_limits(reader, chain_id, call, gas, height).await.map_err(failed)?
+        }
         Simulation::Fails(reason) => {
             Err(Obstacle::new(Problem::WouldRevert, format!("the simulation fails: {reason}")))
         }
     }
 }
 
-/// Returns the gas limits of a payment. A recipient's code must not be able to make a transaction
-/// that no block takes, because its nonce would block all later ones.
+/// Returns the gas limits of a payment, or an obstacle if they exceed half a block. A recipient's
+/// code must not be able to make a transaction that no block takes, because its nonce would block
+/// all later ones.
 pub(super) async fn checked_gas_limits(
     reader: &ChainReader,
     chain_id: u64,

@@ -6,7 +6,7 @@ use quorate_policy::ethereum::decoder::attempt::MIN_TOKEN_GAS;
 
 use super::{
     Planner, Step,
-    budget::{Obstacle, PriceTerms},
+    budget::PriceTerms,
     gas::{GasLimits, checked_gas_limits},
 };
 use crate::{
@@ -15,6 +15,7 @@ use crate::{
         nonces::Slot,
         transaction::{UnsignedTransaction, to_u256},
     },
+    obstacle::Obstacle,
     rpc::{ErrorClass, RpcError},
     time::to_ms,
 };
@@ -71,13 +72,14 @@ impl Planner {
             }
         }
 
-        let signed_at = self.history.signed_at(step.head.mined);
+        let signed_at = self.history.signed_at(step.head.next_nonce);
         let due_at = signed_at.map(|at| at.plus_ms(to_ms(self.settings.replace_after)));
         step.plan.next_plan_at = due_at.filter(|at| *at > step.work.monotonic_now);
         Ok(())
     }
 
-    /// Prices the successor of a job's newest attempt.
+    /// Prices the successor of a job's newest attempt. It gets one if it is rejected for terms that
+    /// can be mended, or if it is overdue and either underpriced or the next to be mined.
     async fn replacement(
         &mut self,
         step: &mut Step<'_>,
@@ -87,17 +89,17 @@ impl Planner {
     ) -> Result<Replacement, RpcError> {
         let Step { reader, head, .. } = *step;
         let call = &newest.call;
-        let is_first = newest.nonce == head.mined;
+        let is_next = newest.nonce == head.next_nonce;
         let is_overdue = self.is_overdue(newest.nonce, step.work.monotonic_now);
         let rejection = slot.rejection().map(|(class, _)| class);
 
         let max_fee = step.work.max_fee;
         let budget = step.budget().await?;
-        if is_first && let Err(obstacle) = budget.check_gas(slot.max_cost()) {
+        if is_next && let Err(obstacle) = budget.check_gas(slot.max_cost()) {
             return Ok(Replacement::Blocked(obstacle));
         }
 
-        if is_first && rejection == Some(ErrorClass::InsufficientFunds) {
+        if is_next && rejection == Some(ErrorClass::InsufficientFunds) {
             // The rejection may be older than a top-up. It counts once a rebroadcast, which follows
             // each step, has met the same balance.
             let coins = budget.coins();
@@ -117,14 +119,14 @@ impl Planner {
             _ => is_underpriced && is_overdue,
         };
         // A well-priced attempt that only waits for a lower nonce gains nothing from a higher fee.
-        if !(is_needed || (is_first && is_overdue)) {
+        if !(is_needed || (is_next && is_overdue)) {
             return Ok(Replacement::NoBetter);
         }
 
         let terms = PriceTerms::replacing(slot, to_u256(job.fee_cap));
         // The newest limit of a token transfer may include padding that its successor omits.
         let lowest_gas = if call.input.is_empty() { newest.gas } else { MIN_TOKEN_GAS };
-        if !is_first && let Err(obstacle) = budget.quote(call, lowest_gas, terms) {
+        if !is_next && let Err(obstacle) = budget.quote(call, lowest_gas, terms) {
             return Ok(Replacement::Blocked(obstacle));
         }
 
@@ -171,7 +173,7 @@ impl Planner {
             if is_behind_rejection && (newest.is_accepted || newest.rejection.is_some()) {
                 step.plan.skipped_broadcasts.push(newest.id);
             } else if newest.is_accepted
-                && *nonce > step.head.mined
+                && *nonce > step.head.next_nonce
                 && self.history.signed_at(*nonce).is_some_and(is_old)
             {
                 accepted.push((*nonce, newest.id));

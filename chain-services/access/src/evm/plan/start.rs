@@ -5,12 +5,12 @@ use futures_util::future::join_all;
 
 use super::{
     Planner, Step,
-    budget::Obstacle,
     gas::{self, GasLimits},
 };
 use crate::{
     driver::{Job, Problem},
     evm::transaction::Call,
+    obstacle::Obstacle,
     rpc::RpcError,
     time::{MonotonicTime, to_ms},
 };
@@ -34,23 +34,26 @@ impl Planner {
         let mut jobs: Vec<&Job> = work.jobs.iter().filter(is_new).collect();
         let kept = jobs.iter().filter_map(|job| self.simulations.remove_entry(&job.id));
         self.simulations = kept.collect();
-        // Blocked jobs take turns after the others, so that many of them hold up none.
+        // Blocked jobs come after the others, so that many of them hold up none.
         jobs.sort_by_key(|job| self.simulations.get(&job.id).map(|last| last.expires_at));
 
         let chain_id = self.sender.chain_id;
         let end = self.window_end(head);
-        let free = self.history.free(step.slots, head.mined..end).len();
+        let free = self.history.free(step.slots, head.next_nonce..end).len();
         let mut simulations = Vec::new();
         let mut has_untried = false;
         for job in jobs {
             let Some(call) = Call::paying(&job.payment) else { continue };
-            let has_turn = simulations.len() < free;
+            // A step simulates at most one job for each free nonce.
+            let may_simulate = simulations.len() < free;
             let is_tried = self.simulations.contains_key(&job.id);
-            if !has_turn && !is_tried {
+            if !may_simulate && !is_tried {
                 has_untried = true;
-            } else if let Err(obstacle) = self.check(step, job, &call, has_turn).await? {
+            } else if let Some(obstacle) =
+                self.known_obstacle(step, job, &call, may_simulate).await?
+            {
                 obstacle.report(job, &mut step.plan);
-            } else if has_turn {
+            } else if may_simulate {
                 simulations.push(async move {
                     (job, gas::simulate(reader, chain_id, &call, head.height).await, call)
                 });
@@ -74,7 +77,7 @@ impl Planner {
         if !ready.is_empty() {
             // The nonces below the pending count belong to transactions in the mempool.
             let pending = reader.nonce(BlockNumberOrTag::Pending).await?;
-            let nonces = self.history.free(step.slots, head.mined.max(pending)..end);
+            let nonces = self.history.free(step.slots, head.next_nonce.max(pending)..end);
             for ((job, priced), nonce) in ready.into_iter().zip(nonces) {
                 self.simulations.remove(&job.id);
                 step.plan.drafts.push(self.draft(Some(job), &priced.at(nonce)));
@@ -84,20 +87,20 @@ impl Planner {
     }
 
     /// Finds the obstacles that need no new simulation, with calls that all jobs of a step share.
-    async fn check(
+    async fn known_obstacle(
         &self,
         step: &mut Step<'_>,
         job: &Job,
         call: &Call,
-        has_turn: bool,
-    ) -> Result<Result<(), Obstacle>, RpcError> {
+        may_simulate: bool,
+    ) -> Result<Option<Obstacle>, RpcError> {
         let Step { reader, head, work, .. } = *step;
         let asset = job.payment.asset;
         let last = self.simulations.get(&job.id);
-        let last = last.filter(|last| !has_turn || work.monotonic_now < last.expires_at);
+        let last = last.filter(|last| !may_simulate || work.monotonic_now < last.expires_at);
         let gas = match last.map(|last| last.gas.clone()).transpose() {
             Ok(gas) => gas,
-            Err(obstacle) => return Ok(Err(obstacle)),
+            Err(obstacle) => return Ok(Some(obstacle)),
         };
 
         let budget = step.budget().await?;
@@ -107,16 +110,16 @@ impl Planner {
                 if work.jobs.iter().any(|other| other.payment.asset != asset) =>
             {
                 let detail = format!("failed to read the balance of {asset}; retrying: {error}");
-                return Ok(Err(Obstacle::new(Problem::of_rpc_error(&error), detail)));
+                return Ok(Some(Obstacle::new(Problem::of_rpc_error(&error), detail)));
             }
             result => result?,
         }
 
         if let Err(obstacle) = budget.check_funds(&job.payment) {
-            return Ok(Err(obstacle));
+            return Ok(Some(obstacle));
         }
-        let Some(gas) = gas else { return Ok(Ok(())) };
-        Ok(budget.quote(call, gas.least, budget.first_terms(job)).map(drop))
+        let Some(gas) = gas else { return Ok(None) };
+        Ok(budget.quote(call, gas.least, budget.first_terms(job)).err())
     }
 
     /// Keeps a result. A failure is kept longer as it lasts.

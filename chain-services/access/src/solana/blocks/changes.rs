@@ -1,4 +1,5 @@
-//! Divides the balance differences of a transaction into fee, rent and transfers.
+//! Explains each *difference*, a balance after a transaction less that before it, as fee, rent and
+//! transfers.
 //!
 //! The changes of each watched address add up to its difference. A block lists no instructions
 //! here, so a counterparty is named only where the differences leave no doubt.
@@ -50,6 +51,7 @@ fn signed(change: i128) -> SignedAmount {
 }
 
 impl WatchedTransaction<'_> {
+    /// Takes the fee and the rent out of the differences, and explains the rest as transfers.
     pub(super) fn add_changes(&self, mut rest: Differences, log: &mut ChangeLog<'_>) {
         let directory = log.directory;
         if let Some(payer) = self.keys.first().copied().flatten() {
@@ -153,6 +155,8 @@ impl WatchedTransaction<'_> {
         let tokens_before = by_account(&meta.pre_token_balances);
         let tokens_after = by_account(&meta.post_token_balances);
 
+        // A closed token account returns its rent to its owner. The payer of a new token account,
+        // or of a nonce account, is known only if there is one signer.
         let payment_at = |index: usize| {
             let account = (*self.keys.get(index)?)?;
             let before = *meta.pre_balances.get(index)?;

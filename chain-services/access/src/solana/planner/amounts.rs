@@ -63,12 +63,8 @@ impl AmountReader for SolanaDriver {
         Box::pin(async move {
             let Asset::SplMint(mint) = job.payment.asset else { return Ok(None) };
             let mint = Address::from_bytes(mint);
-            if self
-                .node
-                .mint(mint)
-                .await?
-                .is_none_or(|mint| mint.program != TokenProgram::Token2022)
-            {
+            let program = self.node.mint(mint).await?.map(|mint| mint.program);
+            if program != Some(TokenProgram::Token2022) {
                 return Ok(None);
             }
             let read = |endpoint: Endpoint| async move {

@@ -48,11 +48,8 @@ impl TronDriver {
         if let Some(token) = TronAddress::of_token(asset)
             && let Some(main) = TronAddress::of(recipient)
         {
-            energy = match self
-                .node
-                .simulate(self.sender, token, &transfer_call(main, balance))
-                .await?
-            {
+            let call = transfer_call(main, balance);
+            energy = match self.node.simulate(self.sender, token, &call).await? {
                 Simulation::Succeeded { energy, .. } => energy.max(USUAL_ENERGY),
                 Simulation::Failed(_) => USUAL_ENERGY,
             };
