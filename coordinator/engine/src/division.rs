@@ -3,6 +3,11 @@
 //! The check applies the nodes' own arithmetic to their known reservations, and also compares the
 //! whole limit with the total spent. It serves to refuse early what the nodes would refuse, and to
 //! ask the right nodes. Each node still decides for itself.
+//!
+//! A *quota holder* enforces a fraction of each limit, and its *share* is the part of a payment
+//! that it reserves. The *divisor* computes both from the number of holders and the threshold.
+//! Requests with one *version* exclude each other on the chain, so they do not count against each
+//! other.
 
 mod account;
 pub(crate) mod budget_queue;
@@ -97,7 +102,7 @@ pub(crate) struct QuotaPlanner<'a> {
     case: &'a Case<'a>,
     nodes: &'a Nodes,
     /// Cache of the reservations read so far.
-    booked: RefCell<BTreeMap<LimitCounter, Rc<Booked>>>,
+    reservations: RefCell<BTreeMap<LimitCounter, Rc<Booked>>>,
     /// The transfers that count against budgets too, and the request's own id among them.
     queue: Option<(&'a BudgetQueue, RequestId)>,
     /// The budget charges that have been checked so far.
@@ -109,7 +114,7 @@ impl<'a> QuotaPlanner<'a> {
         Self {
             case,
             nodes,
-            booked: RefCell::new(BTreeMap::new()),
+            reservations: RefCell::new(BTreeMap::new()),
             queue: None,
             charges: RefCell::new(BTreeMap::new()),
         }
@@ -125,13 +130,13 @@ impl<'a> QuotaPlanner<'a> {
     }
 
     /// Returns a counter's state, reading its reservations on first use.
-    fn account<'b>(
+    fn counter_state<'b>(
         &'b self,
         meter: &'b LimitCounter,
         version: Option<[u8; 32]>,
     ) -> CounterState<'b> {
-        let mut known = self.booked.borrow_mut();
-        let booked = known.entry(meter.clone()).or_insert_with(|| {
+        let mut known = self.reservations.borrow_mut();
+        let reservations = known.entry(meter.clone()).or_insert_with(|| {
             let start = window_start(self.case.now_ms, meter.window());
             Rc::new(self.case.books.booked(meter, version, start))
         });
@@ -141,29 +146,37 @@ impl<'a> QuotaPlanner<'a> {
             meter,
             nodes: self.nodes,
             case: self.case,
-            booked: Rc::clone(booked),
+            reservations: Rc::clone(reservations),
             version,
         }
     }
 
-    /// Returns the version of a request with these conflict keys. Requests of one version exclude
-    /// each other on the chain.
-    fn version(&self, uses: &[ConflictKey]) -> Option<[u8; 32]> {
+    /// Returns the version of a request with these conflict keys.
+    fn version(&self, conflict_keys: &[ConflictKey]) -> Option<[u8; 32]> {
         let ledger = self.case.ledger;
-        conflict::version(uses, |name| ledger.held_version(name, self.case.now_ms))
+        conflict::version(conflict_keys, |name| ledger.held_version(name, self.case.now_ms))
     }
 
     /// Returns the use of a counter in a window that starts at `since_ms`, for a request with these
     /// conflict keys.
-    pub(crate) fn usage(&self, meter: &LimitCounter, uses: &[ConflictKey], since_ms: u64) -> Usage {
-        self.account(meter, self.version(uses)).usage(self.nodes, since_ms)
+    pub(crate) fn usage(
+        &self,
+        meter: &LimitCounter,
+        conflict_keys: &[ConflictKey],
+        since_ms: u64,
+    ) -> Usage {
+        self.counter_state(meter, self.version(conflict_keys)).usage(self.nodes, since_ms)
     }
 
     /// Returns the time from which a request that exceeds a limit fits it, if nothing else is spent.
-    pub(crate) fn fits_at(&self, demand: &LimitDemand, uses: &[ConflictKey]) -> Option<u64> {
+    pub(crate) fn fits_at(
+        &self,
+        demand: &LimitDemand,
+        conflict_keys: &[ConflictKey],
+    ) -> Option<u64> {
         let LimitDemand { meter, asked, limit, .. } = demand;
         let start_ms = window_start(self.case.now_ms, meter.window());
-        let fits = |since_ms| *asked <= self.usage(meter, uses, since_ms).left(*limit);
+        let fits = |since_ms| *asked <= self.usage(meter, conflict_keys, since_ms).left(*limit);
         if fits(start_ms) {
             return None;
         }
@@ -178,8 +191,8 @@ impl<'a> QuotaPlanner<'a> {
         let mut plan = Plan { version, ..Plan::default() };
 
         for LimitDemand { meter, asked, limit, .. } in approved.metered() {
-            let account = self.account(meter, version);
-            let usage = account.usage(self.nodes, account.start_ms());
+            let state = self.counter_state(meter, version);
+            let usage = state.usage(self.nodes, state.start_ms());
             let parts = usage.divide(*asked, *limit)?;
             plan.is_tight |= usage.is_tight(*asked, *limit);
             plan.follows_holder_change = self.nodes.holders_changed_recently(now_ms);
@@ -212,8 +225,8 @@ impl LedgerView for QuotaPlanner<'_> {
         self.case.ledger.conflict(raw_digest)
     }
 
-    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
-        self.case.ledger.duplicate(raw_digest, uses)
+    fn duplicate(&self, raw_digest: &[u8; 32], conflict_keys: &[ConflictKey]) -> Option<[u8; 32]> {
+        self.case.ledger.duplicate(raw_digest, conflict_keys)
     }
 
     fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
@@ -224,24 +237,24 @@ impl LedgerView for QuotaPlanner<'_> {
         self.case.ledger.held_version(key, now_ms)
     }
 
-    fn earlier(&self, uses: &[ConflictKey], now_ms: u64) -> Option<EarlierRequest> {
-        self.case.ledger.earlier(uses, now_ms)
+    fn earlier(&self, conflict_keys: &[ConflictKey], now_ms: u64) -> Option<EarlierRequest> {
+        self.case.ledger.earlier(conflict_keys, now_ms)
     }
 
-    fn weigh(&self, demand: &LimitDemand, uses: &[ConflictKey]) -> Option<LimitOutcome> {
-        self.weigh_in_units(demand, uses, &|amount| amount.to_string())
+    fn weigh(&self, demand: &LimitDemand, conflict_keys: &[ConflictKey]) -> Option<LimitOutcome> {
+        self.weigh_in_units(demand, conflict_keys, &|amount| amount.to_string())
     }
 
     fn weigh_in_units(
         &self,
         demand: &LimitDemand,
-        uses: &[ConflictKey],
+        conflict_keys: &[ConflictKey],
         format: &dyn Fn(Amount) -> String,
     ) -> Option<LimitOutcome> {
         if demand.meter.is_budget() {
             self.charges.borrow_mut().insert(demand.meter.clone(), demand.asked);
         }
-        let account = self.account(&demand.meter, self.version(uses));
-        Some(refusal::weigh(&account, demand, format))
+        let state = self.counter_state(&demand.meter, self.version(conflict_keys));
+        Some(refusal::weigh(&state, demand, format))
     }
 }

@@ -192,9 +192,6 @@ impl Intake {
     }
 
     /// Renders every version of the summary whose approvals count.
-    ///
-    /// # Errors
-    /// Those of [`Self::summary`].
     pub(crate) fn accepted_summaries(&self, policy: &Installed) -> Result<Summaries, Failure> {
         let keys = PackageKeys(&self.key.package);
         Summaries::new(policy.document(), self.signed.intent(), &keys)

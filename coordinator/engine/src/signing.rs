@@ -3,6 +3,9 @@
 //!
 //! The rules are those of the robust wrapper in [`quorate_core::frost::robust`]; this module adds
 //! the networking.
+//!
+//! A *job* is one request, and has a *task* for each signature. A *run* produces the signatures of
+//! a job or task. In each of its numbered *attempts* it asks one set of signers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -68,7 +71,6 @@ const SILENT_MS: u64 = 10_000;
 /// A request to sign, with everything that the nodes need to verify it.
 #[derive(Debug)]
 pub(crate) struct SigningJob {
-    /// The request.
     pub(crate) id: RequestId,
     /// The key of its wallet.
     pub(crate) key: Arc<Key>,
@@ -77,7 +79,7 @@ pub(crate) struct SigningJob {
     /// Encoded approvals.
     pub(crate) approvals: Vec<Bytes>,
     /// Encoded first-seen acknowledgements.
-    pub(crate) receipts: Vec<Bytes>,
+    pub(crate) acknowledgements: Vec<Bytes>,
     /// The signed intent of the replaced request, whose approvals carry over and are included in
     /// `approvals`; empty for none.
     pub(crate) replaced: Bytes,
@@ -92,11 +94,11 @@ pub(crate) struct SigningJob {
     /// Nodes that have raised an alarm for the request, and are not asked again.
     pub(crate) alarmed: BTreeSet<u16>,
     /// The number of times that coordinators have taken the request over from each other.
-    pub(crate) turn: u32,
-    /// Whether this is the first of the coordinators that share a store.
-    pub(crate) leads: bool,
-    /// Whether an earlier attempt to sign it has failed.
-    pub(crate) is_retry: bool,
+    pub(crate) takeovers: u32,
+    /// Whether this is the leader among the coordinators that share a store.
+    pub(crate) is_leader: bool,
+    /// Whether an earlier try to sign it has failed.
+    pub(crate) has_failed_before: bool,
 }
 
 /// All signatures of a request; each verifies.
@@ -169,7 +171,7 @@ pub(crate) enum SigningFailure {
 }
 
 impl SigningFailure {
-    /// Reports an internal error. Nodes may have released shares in this attempt or an earlier one,
+    /// Reports an internal error. Nodes may have released shares in this try or an earlier one,
     /// so the hint must not say that nothing was signed.
     fn internal(message: impl Into<String>) -> Self {
         let failure = v1::Failure::new(v1::FailureCode::Internal, message);
@@ -184,7 +186,6 @@ impl SigningFailure {
 pub(crate) struct Culprit {
     /// Its party index.
     pub(crate) index: u16,
-    /// A description of the fault.
     pub(crate) fault: String,
     /// Encoded evidence; empty if the fault cannot be proved to others.
     pub(crate) evidence: Bytes,
@@ -193,9 +194,7 @@ pub(crate) struct Culprit {
 /// The outcome of a signing run.
 #[derive(Debug)]
 pub(crate) struct Outcome {
-    /// The signatures, or the failure.
     pub(crate) result: Result<Signed, SigningFailure>,
-    /// Observations about the nodes.
     pub(crate) observations: Observations,
 }
 
@@ -316,7 +315,7 @@ impl Signing {
 
         let tasks: Vec<(u32, &Task)> = (0..).zip(job.approved.tasks()).collect();
         // A retry takes small groups in case a large one was too much for a node.
-        let is_large = tasks.len() > SMALL_GROUP && !job.is_retry;
+        let is_large = tasks.len() > SMALL_GROUP && !job.has_failed_before;
         let mut outcomes = Vec::with_capacity(tasks.len());
         let mut remaining = tasks.as_slice();
         let mut permit_timeout = self.config.answer_timeout;

@@ -21,7 +21,11 @@ use quorate_proto::{
 };
 
 use super::{Api, Calls};
-use crate::{collection::Collection, division::Usage, engine::Spending};
+use crate::{
+    collection::Collection,
+    division::Usage,
+    engine::{Governance, Spending},
+};
 
 /// Calls that need no session, because sign-in and passkey enrolment use them.
 impl Api {
@@ -36,7 +40,7 @@ impl Api {
 
     /// Returns the text and signatures of the policy in force.
     pub fn active_policy_info(&self) -> Result<v1::PolicyInfo, Failure> {
-        self.engine.governance.policy_info(0)
+        self.engine.governance.policy_info(Governance::IN_FORCE)
     }
 
     /// Validates and stores a proposal in the name of a person whom the console has authenticated.

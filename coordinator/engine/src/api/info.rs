@@ -188,6 +188,7 @@ impl Api {
     /// Describes any fault of the coordinator's own clock.
     fn clock_state(&self) -> Option<v1::ClockState> {
         let mut links = self.engine.links.all();
+        // A node that does not trust its clock reports 0.
         links.retain(|link| link.status().is_some_and(|status| status.clock_ms > 0));
         clock::state(links.iter().map(|link| link.offset_ms()).collect())
     }

@@ -106,7 +106,7 @@ pub(super) struct CounterState<'a> {
     pub(super) meter: &'a LimitCounter,
     pub(super) nodes: &'a Nodes,
     pub(super) case: &'a Case<'a>,
-    pub(super) booked: Rc<Booked>,
+    pub(super) reservations: Rc<Booked>,
     /// The version of the request. Other requests of that version do not count against it.
     pub(super) version: Option<[u8; 32]>,
     /// The budget charges of other ready transfers, which have no reservations yet.
@@ -129,9 +129,10 @@ impl CounterState<'_> {
         };
         let refund = |node: u16| refunded.get(&node).copied().unwrap_or(QuotaShare::ZERO);
         let reserved_by =
-            |node: u16| self.booked.since(node, since_ms).saturating_sub(refund(node));
+            |node: u16| self.reservations.since(node, since_ms).saturating_sub(refund(node));
         let has_quota = |node: &u16| {
-            let known_since_ms = self.booked.full_before.get(node).copied().unwrap_or_default();
+            let known_since_ms =
+                self.reservations.full_before.get(node).copied().unwrap_or_default();
             let holder_since_ms = nodes.quota_holders.since(*node, now_ms);
             holder_since_ms
                 .is_some_and(|holder_since_ms| holder_since_ms.max(known_since_ms) <= since_ms)
@@ -144,9 +145,9 @@ impl CounterState<'_> {
 
         // A request that waits for a faulty holder takes no quota, so it must not block others.
         let spent = self.spent(since_ms);
-        let node_numbers = self.booked.steps.keys().filter(|node| **node != EVERYBODY);
+        let node_numbers = self.reservations.steps.keys().filter(|node| **node != EVERYBODY);
         let reserved_by_nodes = node_numbers
-            .map(|node| self.booked.since(*node, since_ms))
+            .map(|node| self.reservations.since(*node, since_ms))
             .fold(QuotaShare::ZERO, QuotaShare::saturating_add);
         let mut uncounted = refund(EVERYBODY);
         if reserved_by_nodes < spent {
@@ -167,9 +168,9 @@ impl CounterState<'_> {
     fn spent(&self, since_ms: u64) -> QuotaShare {
         // No debit implies a charge on a budget, so its reservations are the only record.
         let is_complete = self.meter.is_budget()
-            || self.booked.complete_since.is_some_and(|complete| complete <= since_ms);
+            || self.reservations.complete_since.is_some_and(|complete| complete <= since_ms);
         if is_complete {
-            self.booked.since(EVERYBODY, since_ms)
+            self.reservations.since(EVERYBODY, since_ms)
         } else {
             self.case.books.spent_by_payments(self.meter, self.version, since_ms)
         }

@@ -16,14 +16,14 @@ use super::account::CounterState;
 
 /// Returns whether a demand fits its limit, with a message and a remedy if it does not.
 pub(super) fn weigh(
-    account: &CounterState<'_>,
+    state: &CounterState<'_>,
     demand: &LimitDemand,
     format: &dyn Fn(Amount) -> String,
 ) -> LimitOutcome {
     let LimitDemand { name, meter, asked, limit, .. } = demand;
-    let CounterState { nodes, case, .. } = account;
-    let start_ms = account.start_ms();
-    let available_since = |since_ms: u64| account.usage(nodes, since_ms).left(*limit);
+    let CounterState { nodes, case, .. } = state;
+    let start_ms = state.start_ms();
+    let available_since = |since_ms: u64| state.usage(nodes, since_ms).left(*limit);
     let fits = |since_ms: u64| {
         QuotaShare::of(*asked, 1) < QuotaShare::ENDLESS && *asked <= available_since(since_ms)
     };
@@ -32,9 +32,9 @@ pub(super) fn weigh(
     }
 
     let available = available_since(start_ms);
-    let with_all_nodes = account.usage(&nodes.all_up(case.now_ms), start_ms);
+    let with_all_nodes = state.usage(&nodes.all_up(case.now_ms), start_ms);
     let left = with_all_nodes.left(*limit);
-    let shortfall = if available < left { Some(Shortfall::of(account)) } else { None };
+    let shortfall = if available < left { Some(Shortfall::of(state)) } else { None };
     let wait_for_nodes = match &shortfall {
         Some(shortfall) if *asked <= left => shortfall.remedy(),
         _ => None,
@@ -112,10 +112,9 @@ struct Shortfall {
 }
 
 impl Shortfall {
-    fn of(account: &CounterState<'_>) -> Self {
-        let nodes = account.nodes;
-        let quota_holders =
-            nodes.quota_holders.at(account.case.now_ms).cloned().unwrap_or_default();
+    fn of(state: &CounterState<'_>) -> Self {
+        let nodes = state.nodes;
+        let quota_holders = nodes.quota_holders.at(state.case.now_ms).cloned().unwrap_or_default();
         let missing = quota_holders.difference(&nodes.up).copied();
         let (silent, offline) = missing.partition(|node| nodes.silent.contains(node));
         let failed =

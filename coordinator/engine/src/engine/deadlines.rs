@@ -16,6 +16,9 @@ const LONGEST_SLEEP: Duration = Duration::from_secs(1);
 /// The amount by which the wall clock must go back to count as corrected, in milliseconds.
 const STEP_MS: u64 = 2_000;
 
+/// A deadline that has always passed, and precedes all others.
+pub(super) const AT_ONCE: u64 = 0;
+
 /// The work to do when a deadline is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Wake {
@@ -57,8 +60,8 @@ impl Deadlines {
     pub(super) fn due(&self, now_ms: u64) -> Result<Wake, Duration> {
         let mut table = self.table.lock();
 
-        // A pause that began while the clock was ahead would last as long as the step, so all work
-        // is done now. Its deadlines stay, since some are dates, except the one that renews itself.
+        // A pause that began while the clock was ahead would outlast its correction, so all work
+        // is done now. The old deadlines stay, since some are dates. Only `Quota` renews itself.
         let checked_ms = self.checked_ms.swap(now_ms, Ordering::Relaxed);
         if checked_ms.saturating_sub(now_ms) > STEP_MS {
             let immediate: Vec<_> = table.iter().map(|(_, wake)| (now_ms, *wake)).collect();

@@ -1,13 +1,12 @@
 //! Lists, search and retention of stored requests and events.
 
-use std::sync::{Arc, atomic::AtomicU64, mpsc};
+use std::sync::{Arc, atomic::AtomicU64};
 
 use parking_lot::Mutex;
-use quorate_coordinator_store::store::{Case, Decision, Judgement, RequestId};
 use quorate_coordinator_store::{
     failure::from_store,
     store::{
-        EventRow, Store,
+        Case, Decision, EventRow, Judgement, RequestId, Store,
         lists::{Page, Query},
         transfers::TransferStore,
     },
@@ -84,27 +83,26 @@ impl Queries {
         }
     }
 
-    /// Reads the ledger as the evaluation of a request finds it, and decides nothing. The store may
-    /// call `read` more than once.
+    /// Returns what `read` finds in the ledger, which it sees as the evaluation of a request would.
+    ///
+    /// The store shows the ledger only to a judge, whose only result is a judgement. So this judge
+    /// leaves its findings in `found`, and returns a judgement that is neither stored nor read.
     async fn read_ledger<T: Default + Send + 'static>(
         &self,
         id: RequestId,
         read: impl Fn(&Case<'_>) -> T + Send + Sync + 'static,
     ) -> Result<T, Failure> {
-        let (sender, receiver) = mpsc::channel();
+        let found = Arc::new(Mutex::new(T::default()));
+        let found_by_judge = Arc::clone(&found);
         let judge = Arc::new(move |case: &Case<'_>| {
-            // The caller may have gone away.
-            let _gone = sender.send(read(case));
+            *found_by_judge.lock() = read(case);
             Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
         });
         self.store.weigh(id, judge, clock::now_ms()).await.map_err(from_store)?;
-        Ok(receiver.try_iter().last().unwrap_or_default())
+        Ok(std::mem::take(&mut *found.lock()))
     }
 
     /// Returns one page of requests, newest first.
-    ///
-    /// # Errors
-    /// `UNAVAILABLE`.
     pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {
         self.store.page(query).await.map_err(from_store)
     }

@@ -2,7 +2,7 @@
 //!
 //! Each transition is one durable store transaction. This module triggers them on an API call, a
 //! node's answer or a deadline. The table of live requests is never locked across an await, and at
-//! most one task signs a request.
+//! most one task signs a request. A request is *live* until it has ended.
 
 use std::{
     collections::BTreeMap,
@@ -82,8 +82,8 @@ struct LiveRequest {
     approvals: BTreeMap<[u8; 32], ApprovalAcknowledgements>,
     /// Whether a task is signing it.
     is_signing: bool,
-    /// The number of failed signing attempts.
-    failed_attempts: u32,
+    /// The number of failed tries to sign it.
+    failed_tries: u32,
     /// The arrival time of its submission; `None` after a restart.
     arrived: Option<Instant>,
     /// Time from arrival to the durable debit, in microseconds.
@@ -136,7 +136,7 @@ pub struct Requests {
     /// Set at shutdown, to refuse new requests.
     draining: AtomicBool,
     /// Signalled when a signing task ends.
-    attempt_ended: Notify,
+    try_ended: Notify,
 }
 
 fn decode_stored_intent(record: &Record) -> Result<SignedIntent, StoreError> {
@@ -197,7 +197,7 @@ impl Requests {
             metrics: metrics::RequestMetrics::default(),
             refunding: tokio::sync::Mutex::default(),
             draining: AtomicBool::new(false),
-            attempt_ended: Notify::new(),
+            try_ended: Notify::new(),
         };
 
         for record in live {
@@ -309,11 +309,11 @@ impl Requests {
     pub(super) async fn drain(&self) {
         self.draining.store(true, Ordering::Relaxed);
         loop {
-            let attempt_ended = self.attempt_ended.notified();
+            let try_ended = self.try_ended.notified();
             if !self.live().values().any(|live| live.is_signing) {
                 return;
             }
-            attempt_ended.await;
+            try_ended.await;
         }
     }
 
@@ -329,9 +329,9 @@ impl Requests {
         self.live().values().map(|live| Arc::clone(&live.record)).collect()
     }
 
-    /// Returns whether an earlier attempt to sign a request has failed.
-    fn is_retry(&self, id: RequestId) -> bool {
-        self.live().get(&id).is_some_and(|live| live.failed_attempts > 0)
+    /// Returns whether an earlier try to sign a request has failed.
+    fn has_failed_before(&self, id: RequestId) -> bool {
+        self.live().get(&id).is_some_and(|live| live.failed_tries > 0)
     }
 
     /// Returns the current record of a live request.
@@ -363,7 +363,7 @@ impl Requests {
             status: watch::Sender::new(record.status.clone()),
             approvals: BTreeMap::new(),
             is_signing: false,
-            failed_attempts: 0,
+            failed_tries: 0,
             arrived,
             reserve_us: arrived.map(clock::micros_since),
         };
@@ -433,9 +433,6 @@ impl Requests {
     }
 
     /// Subscribes to a request's status. The channel closes when the request has ended.
-    ///
-    /// # Errors
-    /// `UNKNOWN`.
     pub(crate) async fn watch(
         &self,
         id: RequestId,
@@ -454,9 +451,6 @@ impl Requests {
     }
 
     /// Returns a request's status.
-    ///
-    /// # Errors
-    /// `UNKNOWN`.
     pub(crate) async fn status(&self, id: RequestId) -> Result<v1::RequestStatus, Failure> {
         if let Some(live) = self.live().get(&id) {
             return Ok(live.status.borrow().clone());
@@ -465,9 +459,6 @@ impl Requests {
     }
 
     /// Returns a request, live or ended.
-    ///
-    /// # Errors
-    /// `UNKNOWN`.
     pub(crate) async fn record(&self, id: RequestId) -> Result<Arc<Record>, Failure> {
         if let Some(record) = self.peek(id) {
             return Ok(record);

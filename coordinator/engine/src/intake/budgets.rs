@@ -45,8 +45,9 @@ impl QueueAccess {
     ) -> Judgement {
         // An attempt takes the place of its transfers, so the queue does not count against it.
         let is_attempt = self.kind == Some(PayloadKind::Attempt);
-        let is_reserved = case.books.omits_spending();
-        let queue = if is_attempt || is_reserved { None } else { Some((&*self.queue, self.id)) };
+        let has_reserved_attempt = case.books.omits_spending();
+        let queue =
+            if is_attempt || has_reserved_attempt { None } else { Some((&*self.queue, self.id)) };
         let (mut judgement, charges) = evaluate(queue);
 
         match (self.kind, &judgement.decision) {
@@ -64,8 +65,9 @@ impl QueueAccess {
                 judgement.decision = Decision::Wait(reasons, v1::Needs::default());
             }
             _ if self.is_dry_run => {}
+            // A transfer that waits without a reason is ready.
             (Some(PayloadKind::Transfer), Decision::Wait(reasons, _))
-                if reasons.is_empty() && !is_reserved =>
+                if reasons.is_empty() && !has_reserved_attempt =>
             {
                 self.queue.set(self.id, charges);
             }

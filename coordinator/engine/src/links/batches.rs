@@ -146,8 +146,8 @@ impl Batches {
 
         let mut calls = Vec::<QueuedCall>::new();
         let mut size = BatchSize::default();
-        // The position of the last call that presents its request.
-        let mut presenting = 0;
+        // Consecutive calls for one request carry it once. This is the last call that carries one.
+        let mut carrier = 0;
         while !size.is_full()
             && let Some(mut queued) = queue.calls.pop_front()
         {
@@ -155,9 +155,8 @@ impl Batches {
                 continue;
             }
             let body = &mut queued.call.body;
-            if !calls.get(presenting).is_some_and(|earlier| omit_request(&earlier.call.body, body))
-            {
-                presenting = calls.len();
+            if !calls.get(carrier).is_some_and(|earlier| omit_request(&earlier.call.body, body)) {
+                carrier = calls.len();
             }
             size.add(body);
             calls.push(queued);

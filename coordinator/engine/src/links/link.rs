@@ -260,10 +260,10 @@ impl Link {
     /// Queries and stores the node's capacity.
     pub(crate) async fn ask_capacity(
         &self,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<SigningCapacity, CallError> {
         let query = node_query::Kind::Capacity(CapacityQuery {});
-        let node_reply::Kind::Capacity(capacity) = self.query(query, deadline).await? else {
+        let node_reply::Kind::Capacity(capacity) = self.query(query, timeout).await? else {
             return Err(CallError::WrongKind);
         };
         *self.capacity.lock() = Some(capacity);
@@ -363,28 +363,25 @@ impl Link {
         })
     }
 
-    /// Sends a call and waits up to `deadline` for the answer. A later answer is dropped.
+    /// Sends a call and waits up to `timeout` for the answer. A later answer is dropped.
     ///
     /// # Errors
     /// [`CallError`]; a `Failure` frame is [`CallError::Refused`].
     pub(crate) async fn call(
         &self,
         body: coordinator_frame::Body,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<node_frame::Body, CallError> {
-        self.start(Call::Body(body))?.answer(from_now(deadline)).await
+        self.start(Call::Body(body))?.answer(from_now(timeout)).await
     }
 
     /// Like [`Self::call`], for a step of signing. A timeout makes the node silent.
-    ///
-    /// # Errors
-    /// Those of [`Self::call`].
     pub(crate) async fn call_or_mark_silent(
         &self,
         body: coordinator_frame::Body,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<node_frame::Body, CallError> {
-        let answer = self.call(body, deadline).await;
+        let answer = self.call(body, timeout).await;
         if matches!(answer, Err(CallError::TimedOut)) {
             self.mark_silent();
         }
@@ -392,48 +389,39 @@ impl Link {
     }
 
     /// Asks for a non-signing commitment, which the caller must verify.
-    ///
-    /// # Errors
-    /// Those of [`Self::call`].
     pub(crate) async fn request_non_signing_commitment(
         &self,
         subject: &NonSigningSubject,
         sharing: v1::Sharing,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, CallError> {
         let pending = self.start(Call::non_signing(subject, sharing))?;
-        match pending.answer(from_now(deadline)).await? {
+        match pending.answer(from_now(timeout)).await? {
             node_frame::Body::NonSigning(answer) => Ok(answer.waiver),
             _ => Err(CallError::WrongKind),
         }
     }
 
     /// Asks for a closing commitment, which the caller must verify.
-    ///
-    /// # Errors
-    /// Those of [`Self::call`].
     pub(crate) async fn close_transfer(
         &self,
         close: Close,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, CallError> {
         let pending = self.start(Call::Transfer(transfer_call::Kind::Close(close)))?;
-        match pending.any_answer(from_now(deadline)).await? {
+        match pending.any_answer(from_now(timeout)).await? {
             Answer::Closing(closing) => Ok(closing.commitment),
             _ => Err(CallError::WrongKind),
         }
     }
 
     /// Sends a query. The caller must check the kind of the reply.
-    ///
-    /// # Errors
-    /// Those of [`Self::call`].
     pub(crate) async fn query(
         &self,
         query: node_query::Kind,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<node_reply::Kind, CallError> {
-        match self.start(Call::Query(query))?.any_answer(from_now(deadline)).await? {
+        match self.start(Call::Query(query))?.any_answer(from_now(timeout)).await? {
             Answer::Reply(reply) => Ok(reply),
             _ => Err(CallError::WrongKind),
         }
@@ -461,45 +449,39 @@ impl Link {
     }
 
     /// Like [`Self::call`], for a call that can be part of a batch. It may wait to be sent for as
-    /// long as a full batch may take, and the deadline counts from then. A node with another
+    /// long as a full batch may take, and the timeout counts from then. A node with another
     /// `policy` in force refuses it.
-    ///
-    /// # Errors
-    /// Those of [`Self::call`].
     pub(crate) async fn call_to_sign(
         &self,
         body: coordinator_frame::Body,
         policy: PolicyHash,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<node_frame::Body, CallError> {
-        self.call_in_batch(SigningCall { body, policy: Some(policy) }, deadline).await
+        self.call_in_batch(SigningCall { body, policy: Some(policy) }, timeout).await
     }
 
     /// Like [`Self::call_to_sign`], for a reservation proof. The node's own policy decides, because a
     /// refusal would enlarge the other holders' shares.
-    ///
-    /// # Errors
-    /// Those of [`Self::call`].
     pub(crate) async fn call_to_reserve(
         &self,
         announce: v1::Announce,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<node_frame::Body, CallError> {
         let body = coordinator_frame::Body::Announce(announce);
         if self.version < BATCHED_PROOFS {
-            return self.call_or_mark_silent(body, deadline).await;
+            return self.call_or_mark_silent(body, timeout).await;
         }
-        self.call_in_batch(SigningCall { body, policy: None }, deadline).await
+        self.call_in_batch(SigningCall { body, policy: None }, timeout).await
     }
 
     async fn call_in_batch(
         &self,
         call: SigningCall,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<node_frame::Body, CallError> {
         tokio::select! {
             biased;
-            answer = self.batches.call(call, deadline) => answer,
+            answer = self.batches.call(call, timeout) => answer,
             () = self.closed.cancelled() => Err(CallError::Gone),
         }
     }
@@ -562,12 +544,12 @@ impl Link {
     /// Returns the node's current status if its digest shows that the stored one still holds.
     async fn unchanged_status(
         &self,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<Option<v1::NodeStatus>, CallError> {
         if self.capacity().is_none() {
             return Ok(None);
         }
-        let capacity = match self.ask_capacity(deadline).await {
+        let capacity = match self.ask_capacity(timeout).await {
             // A node that distrusts its clock refuses, and only its status says why.
             Err(CallError::Refused(..)) => return Ok(None),
             other => other?,
@@ -593,19 +575,19 @@ impl Link {
     }
 
     /// Updates the status and measures the round-trip time.
-    pub(crate) async fn heartbeat(&self, deadline: Duration) -> Result<(), CallError> {
+    pub(crate) async fn heartbeat(&self, timeout: Duration) -> Result<(), CallError> {
         let mut start = Instant::now();
         let mut start_ms = clock::now_ms();
         self.silence.lock().on_heartbeat_sent(start);
 
-        let status = if let Some(status) = self.unchanged_status(deadline).await? {
+        let status = if let Some(status) = self.unchanged_status(timeout).await? {
             status
         } else {
             // Only the call that returns the node's time is measured.
             start = Instant::now();
             start_ms = clock::now_ms();
             let query = coordinator_frame::Body::StatusQuery(v1::StatusQuery {});
-            let node_frame::Body::Status(status) = self.call(query, deadline).await? else {
+            let node_frame::Body::Status(status) = self.call(query, timeout).await? else {
                 return Err(CallError::WrongKind);
             };
             status

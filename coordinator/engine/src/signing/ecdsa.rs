@@ -50,6 +50,8 @@ const FILL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// With fewer entries than this, more are requested in the background.
 const ENTRIES_LOW: usize = 2;
+/// A refusal names no generation of the pair setup, so its accusation stands against all of them.
+const ALL_GENERATIONS: u32 = u32::MAX;
 
 /// A round that not every signer completed.
 struct Incomplete {
@@ -80,7 +82,7 @@ pub(super) struct Run<'a> {
     /// The nodes that were blamed before this run began.
     blamed: Vec<u16>,
     /// Nodes that are not asked again in this run.
-    out: BTreeSet<u16>,
+    dropped: BTreeSet<u16>,
     /// Sets that are not asked again in this run.
     barred: BTreeSet<SignerSet>,
     tally: Tally,
@@ -125,7 +127,7 @@ impl<'a> Run<'a> {
             links: ranked.iter().map(|link| (link.index(), Arc::clone(link))).collect(),
             gathered: None,
             blamed: signing.blamed_nodes(),
-            out: BTreeSet::new(),
+            dropped: BTreeSet::new(),
             barred: BTreeSet::new(),
             tally: Tally::default(),
             timings_us: BTreeMap::new(),
@@ -189,7 +191,8 @@ impl<'a> Run<'a> {
     /// set.
     fn choose(&self) -> Option<SignerSet> {
         // Another run may have found a node silent since this one began.
-        let is_free = |index: &u16| !self.out.contains(index) && self.signing.is_available(*index);
+        let is_free =
+            |index: &u16| !self.dropped.contains(index) && self.signing.is_available(*index);
         let free: Vec<u16> = self.ranked.iter().copied().filter(is_free).collect();
         let trusted: Vec<u16> =
             free.iter().copied().filter(|index| !self.signing.is_blamed(*index)).collect();
@@ -248,7 +251,7 @@ impl<'a> Run<'a> {
 
         let failures = tokio::select! {
             biased;
-            () = waiter.take(links, self.job.leads, &mut taken) => Vec::new(),
+            () = waiter.take(links, self.job.is_leader, &mut taken) => Vec::new(),
             failures = refill => failures,
             () = tokio::time::sleep(FILL_TIMEOUT) => Vec::new(),
         };
@@ -256,6 +259,7 @@ impl<'a> Run<'a> {
 
         let is_low = taken.len() == count && signing.entries.depth(set, links) < ENTRIES_LOW;
         if is_low && closed().is_none() {
+            // The request continues in the background.
             drop(signing.fill(set, links));
         }
 
@@ -307,7 +311,7 @@ impl<'a> Run<'a> {
             signers: set.iter().map(|index| u32::from(*index)).collect(),
             sharing: Some(sharing_to_wire(sharing_of(&self.job.key.package))),
             vouchers: Vec::new(),
-            turn: self.job.turn,
+            turn: self.job.takeovers,
         };
 
         self.tally.observations.asked.extend(set.iter().copied());
@@ -401,13 +405,13 @@ impl<'a> Run<'a> {
         body: impl Fn(u16) -> coordinator_frame::Body,
         kind: Kind,
     ) -> Result<Vec<Bytes>, Incomplete> {
-        let deadline = self.signing.config.answer_timeout;
+        let timeout = self.signing.config.answer_timeout;
         let policy = *self.job.approved.policy();
         let calls = set.iter().filter_map(|index| self.links.get(index)).map(|link| {
             let link = Arc::clone(link);
             let body = body(link.index());
             async move {
-                let answer = link.call_to_sign(body, policy, deadline).await;
+                let answer = link.call_to_sign(body, policy, timeout).await;
                 (link, answer)
             }
         });
@@ -451,7 +455,7 @@ impl<'a> Run<'a> {
     fn authenticate(&mut self, link: &Link, kind: Kind, envelope: &[u8]) -> bool {
         let is_own = self.is_own(link, kind, envelope);
         if !is_own {
-            self.out.insert(link.index());
+            self.dropped.insert(link.index());
             let fault = "answered with an envelope that is not its own".to_owned();
             self.tally.record_culprit(self.signing, link.index(), fault, Bytes::new());
         }
@@ -485,7 +489,7 @@ impl<'a> Run<'a> {
             let parties = self.signing.links.roster().len();
             let mut has_accused = false;
             for peer in peers {
-                self.signing.disputes.accuse(link.index(), peer, u32::MAX, parties);
+                self.signing.disputes.accuse(link.index(), peer, ALL_GENERATIONS, parties);
                 has_accused = true;
             }
             if failure.code() == FailureCode::Aborted && has_accused {
@@ -493,7 +497,7 @@ impl<'a> Run<'a> {
             }
         }
 
-        self.out.insert(link.index());
+        self.dropped.insert(link.index());
         self.tally.record_failure(link, error);
     }
 
@@ -521,7 +525,7 @@ impl<'a> Run<'a> {
             let Some(index) = self.signing.links.roster().index(node) else {
                 continue;
             };
-            self.out.insert(index.get());
+            self.dropped.insert(index.get());
             let fault = abort.fault.to_string();
             self.tally.record_culprit(self.signing, index.get(), fault, evidence.clone());
         }

@@ -1,4 +1,4 @@
-//! The preprocessing entries that nodes report, per signer set.
+//! The *entries* that nodes report: what a signer set has precomputed for one ECDSA signature.
 //!
 //! An entry is usable while every node of its set lists it under its current boot id. It is handed
 //! out once; the nodes also enforce that an entry is opened only once. Signatures that find no
@@ -75,7 +75,7 @@ struct Pool {
     /// The entries that all nodes list and that were not taken.
     ready: BTreeSet<EntryId>,
     /// Only its holder takes entries. Tokio's mutex serves waiters in order.
-    turn: Arc<tokio::sync::Mutex<()>>,
+    queue: Arc<tokio::sync::Mutex<()>>,
     /// The number of entries that the holder and the waiters still need.
     waiting: usize,
     fill: Option<LastFill>,
@@ -136,7 +136,7 @@ pub(super) struct Entries {
 pub(super) struct Waiter<'e> {
     entries: &'e Entries,
     set: &'e [u16],
-    turn: Arc<tokio::sync::Mutex<()>>,
+    queue: Arc<tokio::sync::Mutex<()>>,
     /// The number of entries that it still needs.
     missing: usize,
 }
@@ -147,17 +147,17 @@ impl Waiter<'_> {
     pub(super) async fn take(
         &mut self,
         links: &BTreeMap<u16, Arc<Link>>,
-        leads: bool,
+        is_leader: bool,
         taken: &mut Vec<SessionId>,
     ) {
-        let _turn = self.turn.lock().await;
+        let _first_in_queue = self.queue.lock().await;
         loop {
             let changed = self.entries.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
 
             while self.missing > 0
-                && let Some(entry) = self.entries.take(self.set, links, leads)
+                && let Some(entry) = self.entries.take(self.set, links, is_leader)
             {
                 taken.push(entry);
                 self.missing = self.missing.saturating_sub(1);
@@ -230,21 +230,21 @@ impl Entries {
         let mut table = self.table.lock();
         let pool = table.pools.entry(set.to_vec()).or_default();
         pool.waiting = pool.waiting.saturating_add(count);
-        Waiter { entries: self, set, turn: Arc::clone(&pool.turn), missing: count }
+        Waiter { entries: self, set, queue: Arc::clone(&pool.queue), missing: count }
     }
 
     /// Takes an entry of exactly this set; it is never handed out again. Nodes report the same
-    /// entries to every coordinator, so the first coordinator takes from the front and the others
-    /// from the back, which makes collisions rare.
+    /// entries to every coordinator, so the leader takes from the front and the others from the
+    /// back, which makes collisions rare.
     fn take(
         &self,
         set: &[u16],
         links: &BTreeMap<u16, Arc<Link>>,
-        leads: bool,
+        is_leader: bool,
     ) -> Option<SessionId> {
         let mut table = self.table.lock();
         let pool = table.pools.get_mut(set).filter(|pool| pool.is_current(links))?;
-        let entry = if leads { pool.ready.pop_first()? } else { pool.ready.pop_last()? };
+        let entry = if is_leader { pool.ready.pop_first()? } else { pool.ready.pop_last()? };
         pool.waiting = pool.waiting.saturating_sub(1);
         if let Some(fill) = &mut pool.fill {
             fill.expected = fill.expected.saturating_sub(1);

@@ -1,5 +1,8 @@
 //! One FROST signature: drives the robust coordinator with commitments from the pools and shares
 //! from the links.
+//!
+//! The *robust coordinator* is the state machine that forms signer sets from the nodes *offered* to
+//! it, each with a nonce commitment, and verifies their shares.
 
 use std::{
     collections::BTreeMap,
@@ -291,7 +294,7 @@ impl<'a> Run<'a> {
             task: self.number,
             sharing: Some(sharing_to_wire(sharing_of(&self.job.key.package))),
             vouchers: Vec::new(),
-            turn: self.job.turn,
+            turn: self.job.takeovers,
         };
 
         let numbers: Vec<u16> = signers.iter().map(|index| self.number_of(*index)).collect();
@@ -310,7 +313,7 @@ impl<'a> Run<'a> {
         evidence.record_wait(&mut self.timings_us, wait_us);
 
         let sign = v1::Sign { receipts: evidence.acknowledgements.clone(), ..sign };
-        let deadline = self.signing.config.answer_timeout;
+        let timeout = self.signing.config.answer_timeout;
         let policy = *self.job.approved.policy();
         let signers = self.asked.get(&attempt).map(|asked| asked.signers.clone());
         for index in signers.unwrap_or_default() {
@@ -321,7 +324,7 @@ impl<'a> Run<'a> {
             let sign = v1::Sign { vouchers: evidence.proofs_for(link.index()), ..sign.clone() };
             let frame = coordinator_frame::Body::Sign(sign);
             self.start_call(Box::pin(async move {
-                let result = Box::new(link.call_to_sign(frame, policy, deadline).await);
+                let result = Box::new(link.call_to_sign(frame, policy, timeout).await);
                 RunEvent::Answer { index, attempt, result }
             }));
         }

@@ -3,6 +3,8 @@
 //! Every holder of a request's plan reserves its quota share. Signers do so as they sign, and count
 //! on each other for it. The other holders are asked first, and prove it. If one of them fails, the
 //! shares are too small for the rest, so nobody is asked to sign and the request is divided again.
+//!
+//! A plan is *tight* if too little quota would be left after the failure of a few holders.
 
 use std::{
     collections::BTreeMap,
@@ -111,7 +113,7 @@ impl Signing {
         });
 
         let mut evidence =
-            SignerEvidence { proofs: Vec::new(), acknowledgements: job.receipts.clone() };
+            SignerEvidence { proofs: Vec::new(), acknowledgements: job.acknowledgements.clone() };
         for (node, answer) in join_all(answers).await {
             let v1::Receipt { signed_receipt, voucher } = answer.as_ref().ok()?;
             evidence.proofs.push((node, voucher.clone()));
@@ -141,6 +143,7 @@ impl Signing {
             match self.request_proof(job, *node, empty).await {
                 Ok(receipt) => ReservationProof::decode(&receipt.voucher),
                 Err(error) => {
+                    // `observe_proofs` reports it as this holder's answer.
                     answer.get_or_init(|| async { Err(error) }).await;
                     None
                 }
@@ -192,7 +195,7 @@ impl Signing {
         let announce = v1::Announce {
             signed_intent: job.signed_intent.clone(),
             approvals: job.approvals.clone(),
-            receipts: job.receipts.clone(),
+            receipts: job.acknowledgements.clone(),
             replaced: job.replaced.clone(),
             sharing: Some(sharing_to_wire(sharing_of(&job.key.package))),
             parts: parts_of(plan, node),

@@ -47,10 +47,10 @@ impl Signing {
         self.members(key).len() >= key.threshold()
     }
 
-    /// Returns whether enough of these holders of a key can sign together. Disputes concern only
+    /// Returns whether enough of these members of a key can sign together. Disputes concern only
     /// ECDSA.
-    pub(crate) fn has_signer_set(&self, key: &Key, holders: &[u16]) -> bool {
-        if holders.len() < key.threshold() {
+    pub(crate) fn has_signer_set(&self, key: &Key, members: &[u16]) -> bool {
+        if members.len() < key.threshold() {
             return false;
         }
         if key.package.purpose() != Purpose::Ecdsa {
@@ -58,7 +58,7 @@ impl Signing {
         }
 
         let links = self.links.all().into_iter().map(|link| (link.index(), link)).collect();
-        self.disputes.exclusions(&links).pick(holders, key.threshold()).is_some()
+        self.disputes.exclusions(&links).pick(members, key.threshold()).is_some()
     }
 
     /// Returns the state of the quota holders and of a key's members. Without a key it is that for a

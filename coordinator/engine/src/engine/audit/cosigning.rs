@@ -3,6 +3,9 @@
 //!
 //! The coordinator only relays signed texts. The state kept here is a cache that saves calls; a
 //! witness that holds a different checkpoint reports it.
+//!
+//! A *party* is a node or the coordinator; each has a log and is a witness of the others. An
+//! *offer* is a log's checkpoint with the proof that it extends the one that a witness holds.
 
 use std::{
     collections::BTreeMap,

@@ -3,6 +3,8 @@
 //! An event is written in the same transaction as the change it describes, and the table has the
 //! events of all coordinators that share the database. Each log entry carries the number and hash
 //! of its row, so after a crash the copy resumes exactly where the log ends.
+//!
+//! A row's *mark* packs that number and hash. The log keeps the mark of the last copied row.
 
 use quorate_audit::{Kind, Log, Query};
 use quorate_coordinator_store::{

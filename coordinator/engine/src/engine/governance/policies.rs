@@ -149,6 +149,9 @@ fn info(row: &PolicyRow, effective_ms: u64) -> v1::PolicyInfo {
 }
 
 impl Governance {
+    /// The version by which callers ask for the policy in force.
+    pub(crate) const IN_FORCE: u64 = 0;
+
     /// Stores the `accepted` records in order, then makes `after` the current records. The caller
     /// holds the administration lock.
     ///
@@ -239,11 +242,8 @@ impl Governance {
         }
     }
 
-    /// Returns a policy by version; 0 is the one in force. If several have the same version,
+    /// Returns a policy by version, or [`Self::IN_FORCE`]. If several have the same version,
     /// returns the last one accepted.
-    ///
-    /// # Errors
-    /// `UNKNOWN`.
     pub(crate) fn policy_info(&self, version: u64) -> Result<v1::PolicyInfo, Failure> {
         let now_ms = clock::now_ms();
         let now = Moment::of_wall(now_ms);
@@ -254,7 +254,7 @@ impl Governance {
 
         let in_force = records.in_force(&now).ok_or_else(no_policy)?;
         let is_in_force = |row: &PolicyRow| row.hash.as_ref() == in_force.hash().as_bytes();
-        let row = if version == 0 {
+        let row = if version == Self::IN_FORCE {
             rows.iter().find(|row| is_in_force(row))
         } else {
             rows.iter().rfind(|row| row.version == version)

@@ -2,6 +2,9 @@
 //! console alike. The last signature installs the change.
 //!
 //! All state is in the store, so the signers may use different coordinators.
+//!
+//! A *consent* is one person's signed statement for a change, and a [`Collection`] is the change
+//! with its consents. A proposal's *base* is the hash of the policy that it was written against.
 
 use std::sync::Arc;
 
@@ -110,9 +113,6 @@ impl Governance {
     }
 
     /// Opens a proposal without a signature, for a person whom the console has authenticated.
-    ///
-    /// # Errors
-    /// `MALFORMED`, `CONFLICT`, `LIMIT`, `VERSION`, `UNAVAILABLE`.
     pub(crate) async fn open_unsigned_proposal(
         self: &Arc<Self>,
         text: String,

@@ -1,6 +1,8 @@
 //! Replication of governance records between the coordinator and its nodes. Each side sends what
 //! the other lacks, with the nodes' attestations. This restores the records of a coordinator that
 //! has lost its store, and of a node that was offline.
+//!
+//! A node's *attestation* is its signed list of the records that it has accepted, with their times.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -414,8 +416,8 @@ impl Governance {
         let mut complete_kinds = BTreeSet::new();
         for id in records.replication_order().into_iter().rev() {
             let kind = records.accepted(&id).and_then(|(record, _)| record.address_kind());
-            let marker = if kind.is_some() { id } else { export_cursor(&id) };
-            if have.contains(&marker) {
+            let listed_as = if kind.is_some() { id } else { export_cursor(&id) };
+            if have.contains(&listed_as) {
                 complete_kinds.insert(kind);
             }
             if complete_kinds.contains(&kind) {
@@ -426,9 +428,6 @@ impl Governance {
     }
 
     /// Imports records that an operator has exported, and sends them to the nodes.
-    ///
-    /// # Errors
-    /// Those of [`Self::accept_records`].
     pub(crate) async fn import_records(
         self: &Arc<Self>,
         exported: v1::Records,
@@ -442,7 +441,7 @@ impl Governance {
                 }
         });
         join_all(deliveries).await;
-        self.policy_info(0)
+        self.policy_info(Self::IN_FORCE)
     }
 
     /// Returns the digest of the coordinator's records. Nodes with the same records report the

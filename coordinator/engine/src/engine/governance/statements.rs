@@ -14,9 +14,6 @@ use crate::{clock, error::malformed};
 const LIFETIME_MS: u64 = 24 * 3_600_000;
 
 /// Decodes a signed statement of bounded size.
-///
-/// # Errors
-/// `MALFORMED`.
 pub(in crate::engine) fn decode_statement(bytes: &[u8]) -> Result<SignedStatement, Failure> {
     if bytes.len() > MAX_SIGNED {
         let message = format!("a signed statement has at most {MAX_SIGNED} bytes");

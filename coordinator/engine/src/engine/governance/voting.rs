@@ -1,5 +1,8 @@
 //! Collects the nodes' votes for a policy version, and delivers its certificate.
 //!
+//! A party *holds* a version that has its signatures and waits for a *certificate*: the votes of a
+//! quorum of quota holders. A node's *ballot* shows which version it holds, and whether it is due.
+//!
 //! # Invariants
 //!
 //! 1. **Votes are asked for only when a quorum is ready**, because a node that has voted refuses a

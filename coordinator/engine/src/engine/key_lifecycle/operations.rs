@@ -209,9 +209,6 @@ impl KeyLifecycle {
     }
 
     /// Subscribes to an operation's status.
-    ///
-    /// # Errors
-    /// `UNKNOWN`.
     pub(crate) fn watch_operation(
         &self,
         id: &[u8],

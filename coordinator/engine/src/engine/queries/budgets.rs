@@ -86,9 +86,6 @@ pub(super) fn counter_status(
 
 impl Queries {
     /// Returns the budget counters of the policy in force.
-    ///
-    /// # Errors
-    /// `UNAVAILABLE`.
     pub(crate) async fn budgets(&self) -> Result<BudgetList, Failure> {
         let policy = match self.governance.policy() {
             Ok(policy) if !policy.document().budgets().is_empty() => policy,
@@ -123,9 +120,6 @@ impl Queries {
     }
 
     /// Returns the bounds of budgets that apply to a request; none unless it waits.
-    ///
-    /// # Errors
-    /// `UNKNOWN`; `UNAVAILABLE`.
     pub(crate) async fn budgets_of_request(&self, id: RequestId) -> Result<BudgetList, Failure> {
         let mut list = BudgetList::default();
         if !self.governance.policy().is_ok_and(|policy| !policy.document().budgets().is_empty()) {
@@ -138,7 +132,7 @@ impl Queries {
         }
 
         for bound in self.checked_bounds(&record).await? {
-            // The store may run an evaluation twice.
+            // A bound is listed once, however often it was checked.
             if let CheckedBound::Budget(status) = bound
                 && !list.budgets.contains(&status)
             {

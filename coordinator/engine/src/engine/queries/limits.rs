@@ -1,6 +1,6 @@
 //! Finds the limits and budgets that a waiting request would count against.
 
-use std::{collections::BTreeMap, sync::mpsc};
+use std::{cell::RefCell, collections::BTreeMap};
 
 use quorate_coordinator_store::store::Record;
 use quorate_policy::{
@@ -29,7 +29,7 @@ pub(super) enum CheckedBound {
     Budget(Box<BudgetStatus>),
 }
 
-/// A ledger view that reports each bound that the policy checks.
+/// A ledger view that records each bound that the policy checks.
 struct RecordingLedger<'a> {
     /// Decides as the request's evaluation does.
     planner: QuotaPlanner<'a>,
@@ -37,14 +37,7 @@ struct RecordingLedger<'a> {
     reachable: QuotaPlanner<'a>,
     now_ms: u64,
     document: &'a Document,
-    listener: &'a mpsc::Sender<CheckedBound>,
-}
-
-impl RecordingLedger<'_> {
-    fn report(&self, bound: CheckedBound) {
-        // The caller may have gone away.
-        let _gone = self.listener.send(bound);
-    }
+    bounds: RefCell<Vec<CheckedBound>>,
 }
 
 impl LedgerView for RecordingLedger<'_> {
@@ -72,7 +65,7 @@ impl LedgerView for RecordingLedger<'_> {
         let counter = &demand.meter;
         let usage =
             self.reachable.usage(counter, uses, window_start(self.now_ms, counter.window()));
-        self.report(match counter_status(self.document, counter, demand.limit, &usage) {
+        let bound = match counter_status(self.document, counter, demand.limit, &usage) {
             None => CheckedBound::Limit(demand.clone(), Box::new(usage)),
             Some(status) => CheckedBound::Budget(Box::new(BudgetStatus {
                 refills_ms: self.planner.fits_at(demand, uses).unwrap_or_default(),
@@ -80,14 +73,16 @@ impl LedgerView for RecordingLedger<'_> {
                 is_exceeded: self.planner.weigh(demand, uses) != Some(LimitOutcome::Fits),
                 ..status
             })),
-        });
+        };
+        self.bounds.borrow_mut().push(bound);
         // The evaluation must go on to the remaining bounds.
         Some(LimitOutcome::Fits)
     }
 
     fn note_charge(&self, charge: &BudgetCharge<'_>) {
         if charge.never_fits() {
-            self.report(CheckedBound::Budget(Box::new(single_payment_status(charge))));
+            let status = Box::new(single_payment_status(charge));
+            self.bounds.borrow_mut().push(CheckedBound::Budget(status));
         }
     }
 }
@@ -95,9 +90,6 @@ impl LedgerView for RecordingLedger<'_> {
 impl Queries {
     /// Returns the limits that a waiting request would count against, each with the use of its
     /// counter.
-    ///
-    /// # Errors
-    /// `UNAVAILABLE`.
     pub(crate) async fn limits_used(
         &self,
         record: &Record,
@@ -124,28 +116,29 @@ impl Queries {
         let nodes = self.requests.nodes(&intake);
         let reachable = self.requests.reachable_nodes(Some(&intake.key));
         let queue = self.requests.budget_queue();
-        let (listener, receiver) = mpsc::channel();
         self.read_ledger(record.id, move |case| {
             let planner =
                 |nodes| QuotaPlanner::new(case, nodes).with_queue(Some((&queue, intake.id)));
+            let ledger = RecordingLedger {
+                planner: planner(&nodes),
+                reachable: planner(&reachable),
+                now_ms: case.now_ms,
+                document: policy.document(),
+                bounds: RefCell::default(),
+            };
             let facts = Facts {
                 now_ms: case.now_ms,
                 first_seen_ms: Some(case.first_seen_ms),
                 frozen: false,
-                ledger: &RecordingLedger {
-                    planner: planner(&nodes),
-                    reachable: planner(&reachable),
-                    now_ms: case.now_ms,
-                    document: policy.document(),
-                    listener: &listener,
-                },
+                ledger: &ledger,
                 share_of_limit: Fraction::WHOLE,
             };
+
             let keys = PackageKeys(&intake.key.package);
             let _verdict =
                 explain(policy.document(), policy.hash(), &keys, &intake.signed, &[], &facts);
+            ledger.bounds.into_inner()
         })
-        .await?;
-        Ok(receiver.try_iter().collect())
+        .await
     }
 }

@@ -23,11 +23,11 @@ pub struct Spending {
     pub buckets: Vec<(u64, Amount)>,
 }
 
-fn spending(case: &Case<'_>, meter: &LimitCounter, nodes: &Nodes) -> Spending {
-    let since_ms = window_start(case.now_ms, meter.window());
-    let booked = case.books.booked(meter, None, since_ms);
-    let usage = QuotaPlanner::new(case, nodes).usage(meter, &[], since_ms);
-    let buckets = booked.steps.get(&EVERYBODY).into_iter().flatten();
+fn spending(case: &Case<'_>, counter: &LimitCounter, nodes: &Nodes) -> Spending {
+    let since_ms = window_start(case.now_ms, counter.window());
+    let reservations = case.books.booked(counter, None, since_ms);
+    let usage = QuotaPlanner::new(case, nodes).usage(counter, &[], since_ms);
+    let buckets = reservations.steps.get(&EVERYBODY).into_iter().flatten();
     let buckets = buckets.map(|(at_ms, part)| (*at_ms, part.floor())).collect();
     Spending { since_ms, usage, buckets }
 }
@@ -56,16 +56,17 @@ impl Queries {
     }
 
     /// Returns the spending on each of these counters, in their order.
-    ///
-    /// # Errors
-    /// `UNAVAILABLE`.
     pub(crate) async fn spending(
         &self,
-        meters: Vec<LimitCounter>,
+        counters: Vec<LimitCounter>,
     ) -> Result<Vec<Spending>, Failure> {
-        let nodes = self.nodes_of(self.governance.policy()?.document(), meters.iter());
+        let nodes = self.nodes_of(self.governance.policy()?.document(), counters.iter());
         self.read_ledger(NO_REQUEST, move |case| {
-            meters.iter().zip(&nodes).map(|(meter, nodes)| spending(case, meter, nodes)).collect()
+            counters
+                .iter()
+                .zip(&nodes)
+                .map(|(counter, nodes)| spending(case, counter, nodes))
+                .collect()
         })
         .await
     }

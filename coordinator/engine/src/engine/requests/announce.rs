@@ -42,7 +42,7 @@ use quorate_proto::{
 use super::Requests;
 use crate::{
     clock,
-    engine::deadlines::Wake,
+    engine::deadlines::{AT_ONCE, Wake},
     keys::Key,
     links::{CallError, Link},
     tasks::join_all,
@@ -69,7 +69,7 @@ impl Requests {
     pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Arc<Record>) {
         if kind_of(record) == Some(PayloadKind::Transfer) {
             // A transfer is announced to all nodes at once, because their answers form one tally.
-            self.deadlines.add(0, Wake::Announcement(record.id));
+            self.deadlines.add(AT_ONCE, Wake::Announcement(record.id));
         } else if has_acknowledged(link, record) {
             self.forward_approvals(record);
         } else {
@@ -99,12 +99,13 @@ impl Requests {
         let mut links = self.links.all();
         links.retain(|link| !has_acknowledged(link, record));
 
-        // Signing may have failed for want of one: a reserving holder can give an invalid one, and an
-        // attempt also needs a quorum of each earlier set of quota holders since its transfers were
-        // created. Only an attempt has obligations.
-        let is_retry = self.is_retry(record.id);
-        if !is_retry || obligations(approved).is_none() {
-            let counted_on = if is_retry { &BTreeSet::new() } else { reserving };
+        // A try may have failed for want of one. A reserving holder can give an invalid one, so
+        // none is counted on again. An attempt also needs a quorum of each earlier set of quota
+        // holders since its transfers were created, so then every node is asked.
+        let has_failed = self.has_failed_before(record.id);
+        let is_failed_attempt = has_failed && obligations(approved).is_some();
+        if !is_failed_attempt {
+            let counted_on = if has_failed { &BTreeSet::new() } else { reserving };
             if self.has_acknowledgement_quorum(record, key, approved, counted_on) {
                 return Arc::clone(record);
             }

@@ -1,5 +1,8 @@
 //! Votes, late blockhashes and cancellations: the statements that approvers and initiators sign
 //! about a request.
+//!
+//! A *late blockhash* completes a Solana transaction after its approval, which may take longer than
+//! a blockhash is valid.
 
 use std::sync::Arc;
 
@@ -115,7 +118,7 @@ impl Requests {
         let voter = policy.document().voter(statement.person());
         let is_person = voter.is_some_and(|voter| voter.is_person());
         let (evaluator, reach) = match self.evaluator_for_waiting(&record) {
-            Ok((intake, evaluator)) => (evaluator, self.reach(&intake.key)),
+            Ok(prepared) => prepared,
             // The policy no longer accepts the initiator or the wallet, so no rule applies. A
             // person needs none to reject.
             Err(_) if is_person && vote == Some(Decision::Reject) => {

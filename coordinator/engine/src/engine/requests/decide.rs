@@ -1,7 +1,10 @@
 //! Evaluates requests against the policy and acts on the stored decision.
+//!
+//! An *evaluator* (`Judge`) is the closure that the store calls inside its transaction to decide.
 
 use std::{sync::Arc, time::Instant};
 
+use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     log,
     state::State,
@@ -51,11 +54,11 @@ impl Requests {
         submitted: Option<(Instant, Intake)>,
     ) -> Arc<Record> {
         let (arrived, intake) = submitted.unzip();
-        let Decided { record, changed, token, plan } = decided;
+        let Decided { record, changed, token: approved, plan } = decided;
         // A new policy can add approvals or a delay to a transfer.
         let must_announce =
             arrived.is_none() && record.receipts.is_empty() && needs_first_seen_times(&record);
-        let signing_plan = match (token, plan) {
+        let signing_plan = match (approved, plan) {
             (Some(approved), Some(plan)) => Some(SigningPlan { approved, plan, intake }),
             _ => None,
         };
@@ -87,13 +90,15 @@ impl Requests {
     pub(super) async fn reevaluate(self: &Arc<Self>, id: RequestId) {
         let Some(record) = self.peek(id) else { return };
         let (evaluator, reach) = match self.evaluator_for_waiting(&record) {
-            Ok((intake, evaluator)) => (evaluator, self.reach(&intake.key)),
-            Err(failure) if kind_of(&record).is_some() => (hold_back(failure, 0), Reach::Reserve),
+            Ok(prepared) => prepared,
+            Err(failure) if kind_of(&record).is_some() => {
+                (hold_back(failure, None), Reach::Reserve)
+            }
             Err(failure) if failure.code() == FailureCode::Unavailable => {
                 return self.schedule(&record);
             }
             Err(failure) => {
-                let expires_ms = record.status.needs.as_ref().map_or(0, |needs| needs.expires_ms);
+                let expires_ms = record.status.needs.as_ref().map(|needs| needs.expires_ms);
                 (hold_back(failure, expires_ms), Reach::Reserve)
             }
         };
@@ -163,23 +168,18 @@ impl Requests {
         record: &Record,
     ) -> Result<(Intake, Arc<Installed>), Failure> {
         let policy = self.governance.policy_at(clock::now_ms())?;
-        let bytes = record.status.signed_intent.clone();
-        let intake = intake::read(
-            self.cluster.cluster_id.as_str(),
-            &policy,
-            self.key_lifecycle.keys(),
-            bytes,
-        )?;
-        Ok((intake, policy))
+        Ok((self.read_intake(&policy, record.status.signed_intent.clone())?, policy))
     }
 
-    /// Builds the evaluator for a waiting request.
-    pub(super) fn evaluator_for_waiting(
-        &self,
-        record: &Record,
-    ) -> Result<(Intake, Judge), Failure> {
+    /// Decodes and authenticates a signed intent; see [`intake::read`].
+    pub(super) fn read_intake(&self, policy: &Installed, bytes: Bytes) -> Result<Intake, Failure> {
+        intake::read(self.cluster.cluster_id.as_str(), policy, self.key_lifecycle.keys(), bytes)
+    }
+
+    /// Builds the evaluator for a waiting request, and says how far the request may advance.
+    pub(super) fn evaluator_for_waiting(&self, record: &Record) -> Result<(Judge, Reach), Failure> {
         let (intake, policy) = self.parse_stored(record)?;
         let evaluator = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
-        Ok((intake, evaluator))
+        Ok((evaluator, self.reach(&intake.key)))
     }
 }

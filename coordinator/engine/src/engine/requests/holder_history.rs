@@ -9,7 +9,7 @@ use crate::{
     signing::{ALARM_HINT, Observations, REFUSED_HINT, is_final_refusal},
 };
 
-/// The answers of the quota holders during one attempt to sign a request.
+/// The answers of the quota holders during one try to sign a request.
 pub(super) struct HolderHistory {
     /// The nodes that have certainly reserved nothing for the request.
     unreserved: BTreeSet<u16>,
@@ -19,7 +19,7 @@ pub(super) struct HolderHistory {
 }
 
 impl HolderHistory {
-    /// `unasked` are the nodes that no earlier attempt can have asked.
+    /// `unasked` are the nodes that no earlier try can have asked.
     pub(super) const fn new(unasked: BTreeSet<u16>) -> Self {
         Self { unreserved: unasked, failures: BTreeMap::new(), alarmed: BTreeSet::new() }
     }

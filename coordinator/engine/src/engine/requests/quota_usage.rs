@@ -20,7 +20,7 @@ const MAX_SUMS: usize = 64;
 const LATEST_MS: u64 = u64::MAX >> 1;
 
 /// Parses a node's report. Returns `None` unless it matches the queried counters one to one.
-fn read(counters: &[LimitCounter], report: &v1::Reservations) -> Option<Vec<Told>> {
+fn parse_report(counters: &[LimitCounter], report: &v1::Reservations) -> Option<Vec<Told>> {
     if report.meters.len() != counters.len() {
         return None;
     }
@@ -72,7 +72,7 @@ impl Requests {
             let body = coordinator_frame::Body::QuotaQuery(query);
             let usage = match link.call(body, self.config.signing.answer_timeout).await {
                 Ok(node_frame::Body::Reservations(report)) => {
-                    read(counters, &report).map(|usage| (usage, report.since_ms))
+                    parse_report(counters, &report).map(|usage| (usage, report.since_ms))
                 }
                 Ok(_) => None,
                 Err(error) => {
@@ -88,7 +88,8 @@ impl Requests {
                 );
                 return;
             };
-            // A restored node has no quota until it is cleared to sign, and then none for a window.
+            // A restored node reports a time in the far future: it has no quota until it is cleared
+            // to sign, and then none for a window.
             let since_ms = if since_ms > LATEST_MS { clock::now_ms() } else { since_ms };
 
             if let Err(error) = self.store.learn(link.index(), usage, since_ms).await {

@@ -45,14 +45,14 @@ impl Requests {
     /// Makes every refund that is possible now.
     pub(super) async fn refund_outstanding(&self) {
         let _one_at_a_time = self.refunding.lock().await;
-        let owed = match self.store.owed(clock::now_ms()).await {
-            Ok(owed) => owed,
+        let unrefunded = match self.store.owed(clock::now_ms()).await {
+            Ok(unrefunded) => unrefunded,
             Err(error) => {
                 log::warn!(%error, "failed to read outstanding refunds");
                 return;
             }
         };
-        for id in owed {
+        for id in unrefunded {
             if let Err(error) = self.refund(id).await {
                 log::warn!(request = %id, %error, "failed to refund a request's quota");
             }
@@ -74,8 +74,8 @@ impl Requests {
                 self.store.keep(id, clock::now_ms()).await
             }
             NonSigningOutcome::Committed(commitments) => {
-                let kept = self.broadcast_refund(id, commitments).await;
-                let complete = self.store.give_back(id, kept, clock::now_ms()).await?;
+                let reserved_until_ms = self.broadcast_refund(id, commitments).await;
+                let complete = self.store.give_back(id, reserved_until_ms, clock::now_ms()).await?;
                 self.feed.notify();
                 log::info!(request = %id, complete, "refunded the quota of a failed request");
                 Ok(())
@@ -176,11 +176,11 @@ impl Requests {
             async move { (link.index(), link.call(body, NODE_TIMEOUT).await) }
         });
 
-        let mut kept = BTreeMap::new();
+        let mut reserved_until_ms = BTreeMap::new();
         for (node, answer) in join_all(asked).await {
             match answer {
                 Ok(node_frame::Body::Kept(answer)) => {
-                    kept.insert(node, answer.until_ms);
+                    reserved_until_ms.insert(node, answer.until_ms);
                 }
                 Ok(_) => log::warn!(request = %id, node, "unexpected response type"),
                 Err(error) => {
@@ -188,6 +188,6 @@ impl Requests {
                 }
             }
         }
-        kept
+        reserved_until_ms
     }
 }

@@ -1,5 +1,4 @@
-//! Ends a signing attempt with a release, a retry or a failure, and records any misbehaviour of
-//! nodes.
+//! Ends a try to sign with a release, a retry or a failure, and records any misbehaviour of nodes.
 
 use std::sync::Arc;
 
@@ -15,7 +14,7 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode},
 };
 
-use super::{Requests, sign::AttemptOutcome};
+use super::{Requests, sign::TryOutcome};
 use crate::{
     clock,
     signing::{Culprit, Signed, SigningJob},
@@ -40,7 +39,7 @@ impl Requests {
         record: &Record,
         job: &SigningJob,
         signed: Signed,
-    ) -> AttemptOutcome {
+    ) -> TryOutcome {
         let mut timings_us = signed.timings_us;
         if let Some(live) = self.live().get(&job.id) {
             if let Some(reserve_us) = live.reserve_us {
@@ -74,7 +73,7 @@ impl Requests {
                 let record = self.update(record);
                 self.released.add(&record);
                 log::info!(request = %record.id, wallet = record.status.wallet, signers = ?record.status.signers, "signature released");
-                AttemptOutcome::Ended
+                TryOutcome::Ended
             }
             // No signature has left the coordinator. The same bytes are signed again with fresh
             // nonces.
@@ -87,9 +86,9 @@ impl Requests {
         self: &Arc<Self>,
         record: &Record,
         mut failure: Failure,
-    ) -> AttemptOutcome {
+    ) -> TryOutcome {
         if clock::now_ms() < record.expires_ms {
-            return AttemptOutcome::Retry(failure);
+            return TryOutcome::Retry(failure);
         }
 
         if record.state == State::Reserved {
@@ -98,7 +97,7 @@ impl Requests {
                 Ok(record) => {
                     let record = self.update(record);
                     self.withdraw(&record, "expired");
-                    AttemptOutcome::Ended
+                    TryOutcome::Ended
                 }
                 Err(error) => self.on_transition_error(record.id, error).await,
             };
@@ -114,11 +113,7 @@ impl Requests {
     }
 
     /// Ends a request with a failure, and starts the refund of its quota.
-    pub(super) async fn fail(
-        self: &Arc<Self>,
-        record: &Record,
-        failure: Failure,
-    ) -> AttemptOutcome {
+    pub(super) async fn fail(self: &Arc<Self>, record: &Record, failure: Failure) -> TryOutcome {
         log::warn!(request = %record.id, code = ?failure.code(), reason = failure.message, "request failed");
         let is_security_abort = failure.code() == FailureCode::SecurityAbort;
         match self.store.advance(record.id, Move::failed(failure, clock::now_ms())).await {
@@ -126,13 +121,13 @@ impl Requests {
                 self.update(record);
                 let requests = Arc::clone(self);
                 self.tasks.spawn(async move { requests.refund_outstanding().await });
-                AttemptOutcome::Ended
+                TryOutcome::Ended
             }
             // Never retried automatically. A restart retries the request only if this failure was
             // never stored.
             Err(error) if is_security_abort && !matches!(error, StoreError::WrongState { .. }) => {
                 log::error!(%error, "failed to store a security abort");
-                AttemptOutcome::Ended
+                TryOutcome::Ended
             }
             Err(error) => self.on_transition_error(record.id, error).await,
         }
@@ -140,18 +135,14 @@ impl Requests {
 
     /// Handles a failed transition. If the stored state has already moved on, for example because a
     /// write reported as failed did succeed, it is reloaded. Anything else is retried.
-    pub(super) async fn on_transition_error(
-        &self,
-        id: RequestId,
-        error: StoreError,
-    ) -> AttemptOutcome {
+    pub(super) async fn on_transition_error(&self, id: RequestId, error: StoreError) -> TryOutcome {
         match error {
             StoreError::WrongState { .. } => {
                 self.refresh(id).await;
-                AttemptOutcome::Ended
+                TryOutcome::Ended
             }
-            StoreError::Elsewhere => AttemptOutcome::OwnedByPeer,
-            error => AttemptOutcome::Retry(from_store(error)),
+            StoreError::Elsewhere => TryOutcome::OwnedByPeer,
+            error => TryOutcome::Retry(from_store(error)),
         }
     }
 

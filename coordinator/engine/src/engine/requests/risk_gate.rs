@@ -184,8 +184,7 @@ impl Requests {
         answer: &NewApproval,
         until_ms: u64,
     ) {
-        while let Ok((intake, evaluator)) = self.evaluator_for_waiting(record) {
-            let reach = self.reach(&intake.key);
+        while let Ok((evaluator, reach)) = self.evaluator_for_waiting(record) {
             let now_ms = clock::now_ms();
             match self.store.decide(record.id, Some(answer.clone()), evaluator, reach, now_ms).await
             {

@@ -1,5 +1,8 @@
-//! Takes a request from reservation to signature: runs its signing task, divides it again if nodes
-//! fail to reserve their quota shares, and schedules retries.
+//! Takes a reserved request to its signature, in as many *tries* as that needs.
+//!
+//! A try *divides* the request: it gives each quota holder a part of the amount to reserve. It then
+//! asks the nodes to sign. If a holder fails to reserve, it divides the request again without that
+//! holder. An *attempt* is not a try, but the relayer's request to sign a transaction for transfers.
 
 use std::{
     collections::BTreeSet,
@@ -9,14 +12,13 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
-    failure::from_store,
     log,
     state::{Event, State},
-    store::{Decision, Move, Record, RequestId},
+    store::{Decision, Move, Record, RequestId, StoreError},
     transfer_machine::is_being_closed,
 };
 use quorate_io::backoff::Backoff;
-use quorate_policy::limit_counter::LimitCounter;
+use quorate_policy::{governance::Installed, limit_counter::LimitCounter};
 use quorate_proto::{
     non_signing::max_evidence,
     v1::{self, Failure, FailureCode},
@@ -30,19 +32,29 @@ use super::{
 };
 use crate::{
     clock,
+    division::Nodes,
     engine::deadlines::Wake,
     intake::{Intake, Stage, TOO_FEW_HOLDERS, is_escalated, is_limit},
     signing::{ProofAnswers, Signed, SigningFailure, SigningJob},
 };
 
-/// The outcome of one attempt to sign a request.
-pub(super) enum AttemptOutcome {
+/// The outcome of one try to sign a request.
+pub(super) enum TryOutcome {
     /// The request has ended, with or without a signature.
     Ended,
     /// The request is retried later.
     Retry(Failure),
     /// Another coordinator is signing it.
     OwnedByPeer,
+}
+
+/// The reason why a try has produced no signature.
+enum Setback {
+    /// The request is tried again, unless it has expired.
+    Temporary(Failure),
+    /// The request fails.
+    Permanent(Failure),
+    Store(StoreError),
 }
 
 /// The statements that nodes evaluate along with the intent.
@@ -72,6 +84,28 @@ fn quota_failure(reasons: &[v1::Reason]) -> Option<Failure> {
     Some(failure.reasons(reasons.iter().map(|reason| reason.message.clone())))
 }
 
+/// Returns the reasons why a reserved request cannot be divided now. Fails if it never can.
+fn reasons_to_wait(decision: Decision) -> Result<Vec<v1::Reason>, Setback> {
+    let is_over_budget = is_escalated(&decision);
+    match decision {
+        Decision::Approve(..) => Ok(Vec::new()),
+        // A reserved request takes no more approvals, so the budget acts as a limit.
+        Decision::Wait(reasons, _) if is_over_budget => {
+            Ok(reasons.into_iter().filter(is_limit).collect())
+        }
+        Decision::Wait(reasons, _) => Ok(reasons),
+        Decision::Deny(reasons) => Err(Setback::Permanent(no_longer_allowed(reasons))),
+    }
+}
+
+/// Returns the failure of a request that waits for something other than quota.
+fn waiting_failure(reasons: Vec<v1::Reason>) -> Failure {
+    match reasons.iter().find(|reason| reason.code == TOO_FEW_HOLDERS) {
+        Some(reason) => too_few_nodes().reasons([reason.message.clone()]),
+        None => no_longer_allowed(reasons),
+    }
+}
+
 impl Requests {
     /// Starts a signing task for a request, unless one is running. `signing_plan` comes from the
     /// transaction that reserved it.
@@ -90,27 +124,27 @@ impl Requests {
         let requests = Arc::clone(self);
         let load = self.load.add();
         self.tasks.spawn(async move {
-            let outcome = Box::pin(requests.attempt(id, signing_plan)).await;
+            let outcome = Box::pin(requests.try_signing(id, signing_plan)).await;
             drop(load);
-            requests.finish_attempt(id, outcome);
-            requests.attempt_ended.notify_waiters();
+            requests.finish_try(id, outcome);
+            requests.try_ended.notify_waiters();
         });
     }
 
-    /// Marks a request's signing task as ended, and schedules the next attempt if it needs one.
-    fn finish_attempt(&self, id: RequestId, outcome: AttemptOutcome) {
+    /// Marks a request's signing task as ended, and schedules the next try if it needs one.
+    fn finish_try(&self, id: RequestId, outcome: TryOutcome) {
         let mut table = self.live();
         let Some(live) = table.get_mut(&id) else {
             return;
         };
         live.is_signing = false;
         let failure = match outcome {
-            AttemptOutcome::Retry(failure) => failure,
-            AttemptOutcome::OwnedByPeer => {
+            TryOutcome::Retry(failure) => failure,
+            TryOutcome::OwnedByPeer => {
                 drop(table);
                 return self.schedule_recheck(id);
             }
-            AttemptOutcome::Ended => return,
+            TryOutcome::Ended => return,
         };
 
         let config = &self.config.signing;
@@ -118,84 +152,76 @@ impl Requests {
             Duration::from_millis(config.retry_first_ms),
             Duration::from_millis(config.retry_max_ms),
         );
-        let pause_ms =
-            u64::try_from(pauses.nth(live.failed_attempts).as_millis()).unwrap_or(u64::MAX);
-        live.failed_attempts = live.failed_attempts.saturating_add(1);
+        let pause_ms = u64::try_from(pauses.nth(live.failed_tries).as_millis()).unwrap_or(u64::MAX);
+        live.failed_tries = live.failed_tries.saturating_add(1);
         // Visible to callers, but the store keeps only the final result.
         live.status.send_modify(|status| status.failure = Some(failure));
         drop(table);
         self.deadlines.add(clock::now_ms().saturating_add(pause_ms), Wake::Request(id));
     }
 
-    /// Makes one attempt to sign a request.
-    async fn attempt(
+    /// Makes one try, and stores its result.
+    async fn try_signing(
         self: &Arc<Self>,
         id: RequestId,
-        mut signing_plan: Option<SigningPlan>,
-    ) -> AttemptOutcome {
-        let Some(record) = self.peek(id) else {
-            return AttemptOutcome::Ended;
+        signing_plan: Option<SigningPlan>,
+    ) -> TryOutcome {
+        let Some(mut record) = self.peek(id) else {
+            return TryOutcome::Ended;
         };
-        if let Err(failure) = clock::check_trusted() {
-            return self.retry_or_expire(&record, failure).await;
-        }
-
-        let intake = match signing_plan.as_mut().and_then(|plan| plan.intake.take()) {
-            Some(intake) => intake,
-            None => match self.load_intake(&record).await {
-                Ok(intake) => intake,
-                Err(failure) => return self.retry_or_expire(&record, failure).await,
-            },
-        };
-        // A node that missed the withdrawal would still sign.
-        if intake
-            .embedded
-            .iter()
-            .any(|embedded| embedded.state.is_final() || is_being_closed(embedded))
-        {
-            let failure =
-                Failure::new(FailureCode::Denied, "a transfer or retry of the attempt has stopped");
-            return self.fail(&record, failure.hint("read the transfer's status again")).await;
-        }
-
-        match self.sign_with_holders(record, &intake, signing_plan).await {
-            Ok(outcome) | Err(outcome) => outcome,
+        match self.collect_signatures(&mut record, signing_plan).await {
+            Ok((job, signed)) => self.release(&record, &job, signed).await,
+            Err(Setback::Temporary(failure)) => self.retry_or_expire(&record, failure).await,
+            Err(Setback::Permanent(failure)) => self.fail(&record, failure).await,
+            Err(Setback::Store(error)) => self.on_transition_error(id, error).await,
         }
     }
 
-    /// Signs a request, and divides it again whenever a holder fails. The error is the outcome of a
-    /// step that has ended the attempt early.
-    async fn sign_with_holders(
-        self: &Arc<Self>,
-        mut record: Arc<Record>,
-        intake: &Intake,
-        signing_plan: Option<SigningPlan>,
-    ) -> Result<AttemptOutcome, AttemptOutcome> {
+    /// Has a request signed, and divides it again whenever a holder fails. Keeps `record` current.
+    async fn collect_signatures(
+        &self,
+        record: &mut Arc<Record>,
+        mut signing_plan: Option<SigningPlan>,
+    ) -> Result<(SigningJob, Signed), Setback> {
+        clock::check_trusted().map_err(Setback::Temporary)?;
+        let intake = &match signing_plan.as_mut().and_then(|plan| plan.intake.take()) {
+            Some(intake) => intake,
+            None => self.load_intake(record).await.map_err(Setback::Temporary)?,
+        };
+        // A node that missed the withdrawal would still sign.
+        if intake.embedded.iter().any(|other| other.state.is_final() || is_being_closed(other)) {
+            let failure =
+                Failure::new(FailureCode::Denied, "a transfer or retry of the attempt has stopped");
+            return Err(Setback::Permanent(failure.hint("read the transfer's status again")));
+        }
+
         // The transaction that reserves a request may also move it to `Signing`.
-        let is_first_run = signing_plan.is_some() || record.state == State::Reserved;
+        let is_first_try = signing_plan.is_some() || record.state == State::Reserved;
         let nodes = self.cluster.nodes.iter().map(|node| node.index);
-        let mut holders =
-            HolderHistory::new(if is_first_run { nodes.collect() } else { BTreeSet::new() });
+        let unasked = if is_first_try { nodes.collect() } else { BTreeSet::new() };
+        let mut holders = HolderHistory::new(unasked);
 
         let mut signing_plan = match signing_plan {
             Some(signing_plan) => signing_plan,
-            None => self.divide(&record, intake, &holders).await?,
+            None => self.divide(record, intake, &holders).await?,
         };
         if record.state == State::Reserved {
-            record = self.begin_signing(&record, intake).await?;
+            self.check_quorum(intake)?;
+            // From here on it may have been signed.
+            let moved = self.store.advance(record.id, Move::plain(Event::Sign, clock::now_ms()));
+            *record = self.update(moved.await.map_err(Setback::Store)?);
         }
 
         // Each further division leaves out another holder.
         let mut last_failure = no_longer_allowed(Vec::new());
         for _ in 0..=self.cluster.nodes.len() {
             let SigningPlan { approved, plan, .. } = &signing_plan;
-            record = self
-                .collect_acknowledgements(&record, &intake.key, approved, &plan.holders())
-                .await;
-            let job = self.signing_job(&record, intake, signing_plan, &holders).await?;
+            *record =
+                self.collect_acknowledgements(record, &intake.key, approved, &plan.holders()).await;
+            let job = self.signing_job(record, intake, signing_plan, &holders).await?;
 
             let error = match self.sign_as_planned(&job, &mut holders).await {
-                Ok(signed) => return Ok(self.release(&record, &job, signed).await),
+                Ok(signed) => return Ok((job, signed)),
                 Err(error) => error,
             };
 
@@ -205,50 +231,38 @@ impl Requests {
             }
             match error {
                 SignError::Other(SigningFailure::Retryable(failure)) => {
-                    return Ok(self.retry_unless_final(&record, intake, &holders, failure).await);
+                    return Err(self.setback_after(&holders, intake, failure));
                 }
                 SignError::Other(SigningFailure::Permanent(failure)) => {
-                    return Ok(self.fail(&record, failure).await);
+                    return Err(Setback::Permanent(failure));
                 }
                 SignError::Unreserved(failure) => last_failure = failure,
             }
-            signing_plan = self.divide(&record, intake, &holders).await?;
+            signing_plan = self.divide(record, intake, &holders).await?;
         }
-        Ok(self.retry_unless_final(&record, intake, &holders, last_failure).await)
+        Err(self.setback_after(&holders, intake, last_failure))
     }
 
-    /// Schedules a retry, unless the holders' answers end the request.
-    async fn retry_unless_final(
-        self: &Arc<Self>,
-        record: &Record,
-        intake: &Intake,
-        holders: &HolderHistory,
-        failure: Failure,
-    ) -> AttemptOutcome {
+    /// Returns a temporary setback, unless the holders' answers end the request.
+    fn setback_after(&self, holders: &HolderHistory, intake: &Intake, failure: Failure) -> Setback {
         match holders.final_failure(&self.nodes(intake).all_up(clock::now_ms())) {
-            Some(failure) => self.fail(record, failure).await,
-            None => self.retry_or_expire(record, holders.explain(failure)).await,
+            Some(failure) => Setback::Permanent(failure),
+            None => Setback::Temporary(holders.explain(failure)),
         }
     }
 
     /// Gathers everything that the nodes are shown for one division of a request.
     async fn signing_job(
-        self: &Arc<Self>,
+        &self,
         record: &Record,
         intake: &Intake,
         SigningPlan { approved, plan, .. }: SigningPlan,
         holders: &HolderHistory,
-    ) -> Result<SigningJob, AttemptOutcome> {
+    ) -> Result<SigningJob, Setback> {
         let id = record.id;
-        let statements = match self.supporting_statements(record, intake, approved.replaced()).await
-        {
-            Ok(statements) => statements,
-            Err(failure) => return Err(self.retry_or_expire(record, failure).await),
-        };
-        let turn = match self.store.turn(id).await {
-            Ok(turn) => turn,
-            Err(error) => return Err(self.on_transition_error(id, error).await),
-        };
+        let statements = self.supporting_statements(record, intake, approved.replaced());
+        let statements = statements.await.map_err(Setback::Temporary)?;
+        let takeovers = self.store.turn(id).await.map_err(Setback::Store)?;
 
         let has_quorum =
             self.has_acknowledgement_quorum(record, &intake.key, &approved, &BTreeSet::new());
@@ -257,16 +271,16 @@ impl Requests {
             key: Arc::clone(&intake.key),
             signed_intent: record.status.signed_intent.clone(),
             approvals: statements.approvals,
-            receipts: statements.acknowledgements,
+            acknowledgements: statements.acknowledgements,
             replaced: statements.replaced,
             approved,
             proofs: ProofAnswers::of(&plan),
             plan,
             needs_acknowledgements: !has_quorum,
             alarmed: holders.alarmed().clone(),
-            turn,
-            leads: self.store.leads(),
-            is_retry: self.is_retry(id),
+            takeovers,
+            is_leader: self.store.leads(),
+            has_failed_before: self.has_failed_before(id),
         })
     }
 
@@ -289,16 +303,16 @@ impl Requests {
             Some(id) => Some(self.record(RequestId::from_bytes(*id)).await?),
             None => None,
         };
-        let mut records = vec![record];
-        records.extend(intake.embedded.iter().chain(&earlier).map(Arc::as_ref));
+        let related = Vec::from_iter(intake.embedded.iter().chain(&earlier).map(Arc::as_ref));
+        let records = [&[record], related.as_slice()].concat();
 
         let approvals = records.iter().flat_map(|record| &record.approvals).cloned().collect();
         let mut acknowledgements: Vec<Bytes> =
             records.iter().flat_map(|record| record.receipts.values()).cloned().collect();
 
         // If they do not all fit, those of the request's own approvals are left out first.
-        records.rotate_left(1);
-        let of_approvals = self.approval_acknowledgements(&records, &intake.key).await;
+        let by_priority = [related.as_slice(), &[record]].concat();
+        let of_approvals = self.approval_acknowledgements(&by_priority, &intake.key).await;
         // Nodes refuse a call with too many, and only a signer that was offline needs these. Each
         // reservation proof may add one.
         let taken = acknowledgements.len().saturating_add(self.cluster.nodes.len());
@@ -313,36 +327,17 @@ impl Requests {
         })
     }
 
-    /// Moves a request to `Signing`. From here on it may have been signed.
-    async fn begin_signing(
-        self: &Arc<Self>,
-        record: &Record,
-        intake: &Intake,
-    ) -> Result<Arc<Record>, AttemptOutcome> {
-        self.check_quorum(record, intake).await?;
-        let step = Move::plain(Event::Sign, clock::now_ms());
-        match self.store.advance(record.id, step).await {
-            Ok(moved) => Ok(self.update(moved)),
-            Err(error) => Err(self.on_transition_error(record.id, error).await),
-        }
-    }
-
-    /// Postpones a request for which too few members can be asked to sign.
-    async fn check_quorum(
-        self: &Arc<Self>,
-        record: &Record,
-        intake: &Intake,
-    ) -> Result<(), AttemptOutcome> {
+    /// Checks that enough members can be asked to sign.
+    fn check_quorum(&self, intake: &Intake) -> Result<(), Setback> {
         if self.signing.has_quorum(&intake.key) {
             return Ok(());
         }
-        let failure = too_few_nodes().reasons(self.nodes(intake).describe_missing());
-        Err(self.retry_or_expire(record, failure).await)
+        Err(Setback::Temporary(too_few_nodes().reasons(self.nodes(intake).describe_missing())))
     }
 
     /// Signs a request as it is divided, and adds the nodes' answers to `holders`.
     async fn sign_as_planned(
-        self: &Arc<Self>,
+        &self,
         job: &SigningJob,
         holders: &mut HolderHistory,
     ) -> Result<Signed, SignError> {
@@ -394,77 +389,63 @@ impl Requests {
 
     /// Evaluates a reserved request again, and divides it among the holders that have not failed.
     async fn divide(
-        self: &Arc<Self>,
+        &self,
         record: &Record,
         intake: &Intake,
         holders: &HolderHistory,
-    ) -> Result<SigningPlan, AttemptOutcome> {
-        let policy = match self.governance.policy_at(clock::now_ms()) {
-            Ok(policy) => policy,
-            Err(failure) => return Err(self.retry_or_expire(record, failure).await),
-        };
+    ) -> Result<SigningPlan, Setback> {
+        let policy = self.governance.policy_at(clock::now_ms()).map_err(Setback::Temporary)?;
 
         let mut has_refreshed_usage = false;
         loop {
             // Once nodes have been asked, each division adds reservations, so none is made in vain.
             if record.state == State::Signing {
-                self.check_quorum(record, intake).await?;
+                self.check_quorum(intake)?;
             }
 
-            let mut nodes = self.nodes(intake);
-            nodes.failed = holders.failed();
-            let everybody = nodes.all_up(clock::now_ms());
+            let nodes = Nodes { failed: holders.failed(), ..self.nodes(intake) };
+            let all_up = nodes.all_up(clock::now_ms());
             // It is reserved, so it precedes the transfers in the budget queue.
             let evaluator = self.evaluator_with_queue(&policy, intake, Stage::Waiting, nodes, None);
-            let divided = match self.store.divide(record.id, evaluator, clock::now_ms()).await {
-                Ok(divided) => divided,
-                Err(error) => return Err(self.on_transition_error(record.id, error).await),
-            };
-
-            let plan = divided.plan;
-            let is_over_budget = is_escalated(&divided.judgement.decision);
-            let reasons = match (divided.judgement.decision, divided.judgement.token) {
-                (Decision::Approve(..), Some(approved)) => {
-                    return Ok(SigningPlan { approved, plan, intake: None });
-                }
-                (Decision::Approve(..), None) => Vec::new(),
-                // A reserved request takes no more approvals, so the budget acts as a limit.
-                (Decision::Wait(reasons, _), _) if is_over_budget => {
-                    reasons.into_iter().filter(is_limit).collect()
-                }
-                (Decision::Wait(reasons, _), _) => reasons,
-                (Decision::Deny(reasons), _) => {
-                    return Err(self.fail(record, no_longer_allowed(reasons)).await);
-                }
-            };
-
-            if let Some(reason) = reasons.iter().find(|reason| reason.code == TOO_FEW_HOLDERS) {
-                let failure = too_few_nodes().reasons([reason.message.clone()]);
-                return Err(self.retry_or_expire(record, failure).await);
+            let divided = self.store.divide(record.id, evaluator, clock::now_ms());
+            let divided = divided.await.map_err(Setback::Store)?;
+            if let Decision::Approve(..) = divided.judgement.decision
+                && let Some(approved) = divided.judgement.token
+            {
+                return Ok(SigningPlan { approved, plan: divided.plan, intake: None });
             }
+
+            let reasons = reasons_to_wait(divided.judgement.decision)?;
             let Some(failure) = quota_failure(&reasons) else {
-                return Err(self.retry_or_expire(record, no_longer_allowed(reasons)).await);
+                return Err(Setback::Temporary(waiting_failure(reasons)));
             };
-            if !has_refreshed_usage {
-                // The estimates may be outdated, so refresh them before failing the request.
-                self.refresh_quota_usage(&self.limit_counters()).await;
-                has_refreshed_usage = true;
-                continue;
+            if has_refreshed_usage {
+                return Err(self.quota_setback(&policy, intake, holders, all_up, failure).await);
             }
+            // The estimates may be outdated, so refresh them before failing the request.
+            self.refresh_quota_usage(&self.limit_counters()).await;
+            has_refreshed_usage = true;
+        }
+    }
 
-            let evaluator =
-                self.evaluator_with_queue(&policy, intake, Stage::Waiting, everybody, None);
-            let evaluated = self.store.weigh(record.id, evaluator, clock::now_ms()).await;
-            return Err(match evaluated.map(|evaluation| evaluation.decision) {
-                // It fits with the holders that are missing or have failed.
-                Ok(Decision::Approve(..)) => {
-                    self.retry_unless_final(record, intake, holders, failure).await
-                }
-                Ok(Decision::Wait(reasons, _) | Decision::Deny(reasons)) => {
-                    self.fail(record, quota_failure(&reasons).unwrap_or(failure)).await
-                }
-                Err(error) => AttemptOutcome::Retry(from_store(error)),
-            });
+    /// Decides on a request for which the available holders lack quota. It may be tried again only
+    /// if it would fit with the missing and failed holders too, as in `all_up`.
+    async fn quota_setback(
+        &self,
+        policy: &Arc<Installed>,
+        intake: &Intake,
+        holders: &HolderHistory,
+        all_up: Nodes,
+        failure: Failure,
+    ) -> Setback {
+        let evaluator = self.evaluator_with_queue(policy, intake, Stage::Waiting, all_up, None);
+        let evaluated = self.store.weigh(intake.id, evaluator, clock::now_ms()).await;
+        match evaluated.map(|evaluation| evaluation.decision) {
+            Ok(Decision::Approve(..)) => self.setback_after(holders, intake, failure),
+            Ok(Decision::Wait(reasons, _) | Decision::Deny(reasons)) => {
+                Setback::Permanent(quota_failure(&reasons).unwrap_or(failure))
+            }
+            Err(error) => Setback::Store(error),
         }
     }
 }

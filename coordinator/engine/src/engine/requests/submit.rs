@@ -22,7 +22,7 @@ use crate::{
     clock,
     engine::conflicts,
     error::SubmitError,
-    intake::{self, Intake, Stage, budgets::QueueAccess},
+    intake::{Intake, Stage, budgets::QueueAccess},
 };
 
 /// Builds the result of a dry run: the status that the request would have after submission.
@@ -65,7 +65,7 @@ impl Requests {
     /// key. Only a freeze leaves the key unused.
     ///
     /// # Errors
-    /// Those of [`intake::read`]; `CONFLICT` for a used idempotency key; `LIMIT` if too many
+    /// Those of [`Self::read_intake`]; `CONFLICT` for a used idempotency key; `LIMIT` if too many
     /// requests are live; `UNAVAILABLE` if too many are being signed.
     pub(crate) async fn submit(
         self: &Arc<Self>,
@@ -76,22 +76,19 @@ impl Requests {
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
 
-        let cluster_id = self.cluster.cluster_id.as_str();
-        let mut intake =
-            match intake::read(cluster_id, &policy, self.key_lifecycle.keys(), bytes.clone()) {
-                Ok(intake) => intake,
-                // The same bytes always get the same answer, even if the policy would now refuse
-                // them.
-                Err(failure) => {
-                    return self.earlier_submission(&bytes).await.ok_or_else(|| failure.into());
-                }
-            };
+        let mut intake = match self.read_intake(&policy, bytes.clone()) {
+            Ok(intake) => intake,
+            // The same bytes always get the same answer, even if the policy would now refuse them.
+            Err(failure) => {
+                return self.earlier_submission(&bytes).await.ok_or_else(|| failure.into());
+            }
+        };
 
         // Transfers and retries are not signed themselves.
-        let mut load = None;
+        let mut signing_slot = None;
         if matches!(intake.kind, None | Some(PayloadKind::Attempt)) {
             match self.load.admit(self.config.limits.signing_requests) {
-                Ok(guard) => load = Some(guard),
+                Ok(guard) => signing_slot = Some(guard),
                 Err(busy) => {
                     return match self.earlier_submission(&bytes).await {
                         // A denial may be outdated: one during a freeze is evaluated again.
@@ -115,7 +112,7 @@ impl Requests {
         let key = Arc::clone(&intake.key);
         let is_transfer = intake.kind == Some(PayloadKind::Transfer);
         let record = self.apply_decision(decided, Some((arrived, intake)));
-        drop(load);
+        drop(signing_slot);
 
         // A request that is signed at once is logged when it ends.
         if is_new && record.state != State::Signing {
@@ -183,18 +180,10 @@ impl Requests {
     }
 
     /// Evaluates an intent as a dry run, without storing anything.
-    ///
-    /// # Errors
-    /// Those of [`intake::read`].
     pub(crate) async fn explain(&self, bytes: Bytes) -> Result<v1::RequestStatus, Failure> {
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
-        let mut intake = intake::read(
-            self.cluster.cluster_id.as_str(),
-            &policy,
-            self.key_lifecycle.keys(),
-            bytes,
-        )?;
+        let mut intake = self.read_intake(&policy, bytes)?;
         self.load_embedded(&mut intake).await?;
 
         let queue = self.queue_access(&policy, &intake).map(QueueAccess::for_dry_run);

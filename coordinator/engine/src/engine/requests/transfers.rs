@@ -143,8 +143,8 @@ fn check_recipient(policy: &Installed, intake: &Intake) -> Result<(), Failure> {
 
 /// Returns an evaluator that keeps a request waiting and asks for no approvals, because the policy
 /// in force does not accept its initiator or wallet. A later policy may, so it is not denied.
-/// `expires_ms` is the expiry that a rule has given it, or zero.
-pub(super) fn hold_back(failure: Failure, expires_ms: u64) -> Judge {
+/// `expires_ms` is the expiry that a rule has given it, if any.
+pub(super) fn hold_back(failure: Failure, expires_ms: Option<u64>) -> Judge {
     let reason = if failure.code() == FailureCode::NotAuthorised {
         v1::Reason {
             code: "initiator".to_owned(),
@@ -162,7 +162,7 @@ pub(super) fn hold_back(failure: Failure, expires_ms: u64) -> Judge {
         }
     };
 
-    let needs = v1::Needs { expires_ms, ..Default::default() };
+    let needs = v1::Needs { expires_ms: expires_ms.unwrap_or_default(), ..Default::default() };
     Arc::new(move |_: &Case<'_>| Judgement {
         decision: Decision::Wait(vec![reason.clone()], needs.clone()),
         token: None,
@@ -177,9 +177,6 @@ fn attempt_unavailable() -> Failure {
 impl Requests {
     /// Loads the transfers and retries that an attempt embeds, because their approvals count for
     /// it.
-    ///
-    /// # Errors
-    /// `UNAVAILABLE`.
     pub(super) async fn load_embedded(&self, intake: &mut Intake) -> Result<(), Failure> {
         if intake.kind != Some(PayloadKind::Attempt) {
             return Ok(());
@@ -273,7 +270,8 @@ impl Requests {
 
         let transfers = intake.embedded.iter();
         for transfer in transfers.filter(|record| kind_of(record) == Some(PayloadKind::Transfer)) {
-            if let Some(reason) = self.missing_for(transfer) {
+            if let Some(reason) = self.missing_acknowledgers_now(transfer) {
+                // The transfer then waits for those nodes too, so the relayer stops trying.
                 if is_ready(&transfer.status) {
                     self.reevaluate(transfer.id).await;
                 }
@@ -340,8 +338,7 @@ impl Requests {
 
         let ready = self.ready_transfers(|status| status.wallet == wallet);
         pauses.insert(wallet.to_owned(), next_check_at(ready.len()));
-        let check = Arc::clone(self).reevaluate_all(ready);
-        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(check));
+        self.spawn_until_shutdown(Arc::clone(self).reevaluate_all(ready));
     }
 
     /// Evaluates the ready transfers again when the available nodes have changed and one is

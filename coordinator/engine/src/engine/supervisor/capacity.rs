@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::RangeInclusive,
     sync::Arc,
     time::Duration,
 };
@@ -39,6 +38,12 @@ pub(super) struct Margin {
     pub(super) shortage: Shortage,
 }
 
+/// The margins of a wallet's most demanding and least demanding allow rule.
+pub(super) struct Margins {
+    pub(super) lowest: Margin,
+    pub(super) highest: Margin,
+}
+
 /// Returns the number of nodes beyond those that are needed.
 pub(super) fn beyond(nodes: usize, needed: usize) -> i64 {
     let signed = |count| i64::try_from(count).unwrap_or(i64::MAX);
@@ -65,9 +70,8 @@ pub(super) struct HolderCapacity<'p> {
 }
 
 impl HolderCapacity<'_> {
-    /// Returns the range of the margins of a wallet's allow rules, from the most demanding to the
-    /// least. `threshold` is the greater of its key's and the cluster's.
-    pub(super) fn margins(&self, wallet: &Wallet, threshold: u16) -> RangeInclusive<Margin> {
+    /// Returns a wallet's margins. `threshold` is the greater of its key's and the cluster's.
+    pub(super) fn margins(&self, wallet: &Wallet, threshold: u16) -> Margins {
         let scopes = [None, Some(&wallet.id)].into_iter();
         let demands = scopes.filter_map(|scope| self.demands.get(&scope)).flatten();
         let margin = |demand: &Demand| self.margin(wallet, threshold, *demand);
@@ -79,7 +83,7 @@ impl HolderCapacity<'_> {
         let of_transfers = Demand { is_strict, ..Demand::default() };
         let lowest = demands.clone().map(margin).chain([margin(&of_transfers)]).min();
         let highest = demands.filter(|demand| !demand.is_for_large_amounts).map(margin).max();
-        lowest.unwrap_or(basic)..=highest.unwrap_or(basic)
+        Margins { lowest: lowest.unwrap_or(basic), highest: highest.unwrap_or(basic) }
     }
 
     fn margin(&self, wallet: &Wallet, threshold: u16, demand: Demand) -> Margin {

@@ -90,8 +90,8 @@ impl Supervisor {
         let available = self.available_nodes(policy.as_deref(), false);
         self.key_lifecycle.keys().all().iter().filter(|key| !key.ended).any(|key| {
             let params = key.package.params();
-            let holders = self.available_holders(key, &available).len();
-            params.threshold() < params.parties() && holders <= usize::from(params.threshold())
+            let members = self.available_members(key, &available).len();
+            params.threshold() < params.parties() && members <= usize::from(params.threshold())
         })
     }
 

@@ -1,7 +1,7 @@
 //! Decides whether a payment could be signed now. Health checks, `cluster status` and the metrics
 //! all use this one answer, which waits for neither the store nor a node.
 
-use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use quorate_coordinator_store::log;
 use quorate_policy::governance::Installed;
@@ -9,7 +9,7 @@ use quorate_proto::v1;
 
 use super::{
     Supervisor,
-    capacity::{Margin, Shortage, beyond},
+    capacity::{Margin, Margins, Shortage, beyond},
 };
 use crate::{clock, keys::Key};
 
@@ -177,9 +177,9 @@ impl Supervisor {
         let mut has_signers_by_key = BTreeMap::new();
         let mut blocker = PaymentBlocker::NoWallet;
         for (key, margins) in self.wallet_margins(&policy, &available) {
-            let Margin { spare, shortage } = *margins.end();
+            let Margin { spare, shortage } = margins.highest;
             let has_signers = *has_signers_by_key.entry(key.id()).or_insert_with(|| {
-                self.signing.has_signer_set(&key, &self.available_holders(&key, &available))
+                self.signing.has_signer_set(&key, &self.available_members(&key, &available))
             });
             if has_signers && spare >= 0 {
                 return None;
@@ -195,7 +195,7 @@ impl Supervisor {
         &'a self,
         policy: &'a Installed,
         available: &[u16],
-    ) -> impl Iterator<Item = (Arc<Key>, RangeInclusive<Margin>)> + use<'a> {
+    ) -> impl Iterator<Item = (Arc<Key>, Margins)> + use<'a> {
         let capacity = self.holder_capacity(policy.document(), available);
         policy.document().wallets().values().filter_map(move |wallet| {
             let key = self.key_lifecycle.keys().of_wallet(wallet).filter(|key| !key.ended)?;
@@ -215,9 +215,9 @@ impl Supervisor {
         let of_keys = keys
             .iter()
             .filter(|key| !key.ended)
-            .map(|key| beyond(self.available_holders(key, &available).len(), key.threshold()));
+            .map(|key| beyond(self.available_members(key, &available).len(), key.threshold()));
         let wallets = policy.iter().flat_map(|policy| self.wallet_margins(policy, &available));
-        let of_wallets = wallets.map(|(_, margins)| margins.start().spare);
+        let of_wallets = wallets.map(|(_, margins)| margins.lowest.spare);
         let least = of_keys.chain(of_wallets).min();
         least.unwrap_or_else(|| beyond(available.len(), self.cluster.threshold.into()))
     }
@@ -239,7 +239,7 @@ impl Supervisor {
     }
 
     /// The available nodes that hold an active share of a key.
-    pub(super) fn available_holders(&self, key: &Key, available: &[u16]) -> Vec<u16> {
+    pub(super) fn available_members(&self, key: &Key, available: &[u16]) -> Vec<u16> {
         let active = self.key_lifecycle.active_on(key);
         let has_just_activated = |node: u16| {
             self.links.get(node).is_some_and(|link| {

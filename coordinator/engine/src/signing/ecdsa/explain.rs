@@ -72,13 +72,13 @@ impl Run<'_> {
             round2: list(responses),
         });
 
-        let deadline = self.signing.config.answer_timeout;
+        let timeout = self.signing.config.answer_timeout;
         let links = set.iter().filter_map(|index| self.links.get(index));
         let calls = links.map(|link| {
             let link = Arc::clone(link);
             let call = call.clone();
             async move {
-                let answer = link.call(call, deadline).await;
+                let answer = link.call(call, timeout).await;
                 (link, answer)
             }
         });

@@ -110,9 +110,6 @@ fn unfreeze_of(state: &v1::FreezeState) -> ([u8; 32], Vec<RecordId>) {
 
 impl Governance {
     /// Returns the text of a proposal.
-    ///
-    /// # Errors
-    /// `UNKNOWN`, `UNAVAILABLE`.
     pub(crate) async fn proposal_text(&self, id: [u8; 32]) -> Result<String, Failure> {
         self.store.proposed(id).await.map_err(|error| match error {
             StoreError::NotFound => not_open(),
@@ -170,9 +167,6 @@ impl Governance {
 
     /// Returns every change that is collecting signatures: the unfreeze, then the proposals, oldest
     /// first.
-    ///
-    /// # Errors
-    /// `UNAVAILABLE`.
     pub(crate) async fn collections(&self) -> Result<Vec<Collection>, Failure> {
         let policy = self.policy().ok();
         let base = policy.as_ref().map_or(NO_POLICY, |policy| *policy.hash().as_bytes());

@@ -2,6 +2,8 @@
 //!
 //! A counter alone does not show that: several rules may bound it, each for other payments. So a
 //! request that a limit has denied or holds up is evaluated again, for as long as it would not pass.
+//!
+//! A *suspect* is such a request. It shows a spent limit only if [`is_spent`] holds for it.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,9 @@
 //! Keeps a strict transfer waiting while too few quota holders can acknowledge its attempts.
 //!
-//! Such an attempt could not be signed, but it would take a nonce, and the nodes that acknowledged
-//! it could not close the transfer without the missing one. So none is accepted.
+//! An *attempt* is the relayer's request to sign a transaction. One for a *strict* transfer needs
+//! the acknowledgements of so many quota holders that any two quorums share an honest node. Without
+//! them it could not be signed, but it would take a nonce, and the nodes that acknowledged it could
+//! not commit to never signing the transfer without the missing one. So none is accepted.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -47,6 +49,7 @@ impl Requests {
 
         Arc::new(move |case: &Case<'_>| {
             let mut judgement = evaluator(case);
+            // A transfer that meets the policy waits without a reason, only for its relayer.
             if let Decision::Wait(reasons, _) = &mut judgement.decision
                 && reasons.is_empty()
             {
@@ -66,7 +69,8 @@ impl Requests {
                 }
             }
 
-            let resumed = waiting.iter().filter(|record| self.missing_for(record).is_none());
+            let resumed =
+                waiting.iter().filter(|record| self.missing_acknowledgers_now(record).is_none());
             let resumed: Vec<_> = resumed.map(|record| record.id).collect();
             Arc::clone(&self).reevaluate_all(resumed).await;
             tokio::time::sleep_until(next_check_at(waiting.len()).into()).await;
@@ -74,7 +78,7 @@ impl Requests {
     }
 
     /// Like [`Self::missing_acknowledgers`], for a stored transfer under the policy in force.
-    pub(super) fn missing_for(&self, transfer: &Record) -> Option<v1::Reason> {
+    pub(super) fn missing_acknowledgers_now(&self, transfer: &Record) -> Option<v1::Reason> {
         let policy = self.governance.policy_at(clock::now_ms()).ok()?;
         let signed = SignedIntent::decode(&transfer.status.signed_intent).ok()?;
         self.missing_acknowledgers(&policy, &signed)
@@ -96,18 +100,18 @@ impl Requests {
 
         let shortage = |holders: &BTreeSet<u16>| {
             let needed = acknowledgement_quorum(holders.len(), threshold, true);
-            let mut obstacles = Vec::new();
+            let mut reasons = Vec::new();
             for node in holders {
-                if let Some(obstacle) = self.acknowledgement_obstacle(*node, created_ms) {
-                    obstacles.push(format!("node {node} {obstacle}"));
+                if let Some(why) = self.why_unable_to_acknowledge(*node, created_ms) {
+                    reasons.push(format!("node {node} {why}"));
                 }
             }
-            if holders.len().saturating_sub(obstacles.len()) >= needed {
+            if holders.len().saturating_sub(reasons.len()) >= needed {
                 return None;
             }
             let all = holders.len();
-            obstacles.insert(0, format!("{needed} of {all} quota holders must acknowledge it"));
-            Some(obstacles.join("; "))
+            reasons.insert(0, format!("{needed} of {all} quota holders must acknowledge it"));
+            Some(reasons.join("; "))
         };
 
         let earliest_ms = created_ms.saturating_sub(MAX_SKEW_MS.saturating_mul(2));
@@ -122,7 +126,7 @@ impl Requests {
     }
 
     /// Returns the reason why a node cannot acknowledge attempts for a transfer of this age.
-    fn acknowledgement_obstacle(&self, node: u16, created_ms: u64) -> Option<&'static str> {
+    fn why_unable_to_acknowledge(&self, node: u16, created_ms: u64) -> Option<&'static str> {
         if self.links.is_retired(node) {
             return Some("is retired");
         }

@@ -33,7 +33,7 @@ use super::relearning::RelearningOutcome;
 use crate::{
     clock,
     engine::{
-        deadlines::Wake,
+        deadlines::{AT_ONCE, Wake},
         requests::{
             Requests,
             announce::{ANNOUNCE_TIMEOUT, has_acknowledged},
@@ -86,7 +86,7 @@ impl Requests {
     /// Has a live transfer announced again, because the store may be older than the nodes' records.
     pub(in crate::engine::requests) fn announce_again(&self, id: RequestId) {
         self.set_announcement(id, AnnouncementState::Due);
-        self.deadlines.add(0, Wake::Announcement(id));
+        self.deadlines.add(AT_ONCE, Wake::Announcement(id));
     }
 
     /// Announces a transfer while its submitter waits.

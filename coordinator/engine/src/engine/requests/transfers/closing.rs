@@ -4,7 +4,7 @@
 //! *closed*: a quorum of the *quota holders*, the nodes among which limits are divided, has given a
 //! *closing commitment* never to sign it. A node gives one only with evidence that each *round*, a
 //! group of conflicting transactions that it has acknowledged, can never pay. An *obstacle* is the
-//! reason why a try has failed.
+//! reason why a try has failed, and a [`ClosingRun`] holds the answers of one try.
 //!
 //! The store holds the schedule, so that any coordinator can continue; one of them is the *leader*.
 //! Nodes repeat their answers, so two tries at once do no harm.
@@ -103,18 +103,18 @@ impl Requests {
         let started_ms = clock::now_ms();
         let mut checked_ms = started_ms;
         loop {
-            // A pause that began while the clock was ahead would last as long as the step.
+            // A pause that began while the clock was ahead would outlast its correction.
             let now_ms = clock::now_ms();
             if checked_ms > now_ms.saturating_add(CLOSING_GRACE_MS) {
                 self.should_retry_closings.store(true, Ordering::Relaxed);
             }
             checked_ms = now_ms;
 
-            let has_worked = self.close_due(started_ms).await.unwrap_or_else(|error| {
+            let has_stored_any = self.close_due(started_ms).await.unwrap_or_else(|error| {
                 log::debug!(%error, "failed to read the transfers to close; will retry");
                 false
             });
-            if !has_worked {
+            if !has_stored_any {
                 tokio::time::sleep(INTERVAL).await;
             }
         }

@@ -252,8 +252,8 @@ impl Requests {
             // Another request has taken the idempotency key in the meantime. It may be a
             // repetition, which the original replaces.
             Err(StoreError::Conflict { existing }) => {
-                if let Some(holder) = self.transfers.find(existing).await.map_err(from_store)? {
-                    self.relearn_listed(&holder.request, listed_by).await.map_err(from_store)?;
+                if let Some(other) = self.transfers.find(existing).await.map_err(from_store)? {
+                    self.relearn_listed(&other.request, listed_by).await.map_err(from_store)?;
                 }
                 Ok(())
             }
@@ -314,7 +314,7 @@ impl Requests {
             // It was accepted before, so neither a used-up limit nor a freeze may end it now.
             Ok(intake) => self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake)),
             // The policy no longer accepts it, so it only waits, and no rule shortens its life.
-            Err(failure) => hold_back(failure, 0),
+            Err(failure) => hold_back(failure, None),
         };
 
         let amount = amount_text(&policy, &signed);

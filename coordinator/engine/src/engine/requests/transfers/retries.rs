@@ -13,9 +13,6 @@ use crate::engine::requests::Requests;
 impl Requests {
     /// Returns the conflict key of the round that a retry or an ending would name. Returns `None` if
     /// the round has no attempt that the policy can decode; it can then be neither retried nor ended.
-    ///
-    /// # Errors
-    /// `UNAVAILABLE`.
     pub(crate) async fn round_key(
         &self,
         transfer: &TransferRecord,

@@ -155,7 +155,7 @@ impl Requests {
         let is_strict = self.may_be_strict(&transfer.signed);
         let required = if is_strict { RequiredNodes::All } else { RequiredNodes::KeyMembers };
         let subject = NonSigningSubject { signed: transfer.signed, round: Some(round) };
-        self.ask_uninformed_nodes(&subject, required).await?;
+        self.check_restored_nodes_commit(&subject, required).await?;
 
         let commitments = match self.prove_unsigned(&subject, required).await {
             NonSigningOutcome::Committed(commitments) => commitments,
@@ -186,8 +186,8 @@ impl Requests {
         let mut signing = transfer.round_signing(round);
         if let RoundSigning::AwaitingRefunds(attempts) = &signing {
             self.refund_outstanding().await;
-            let owed = self.store.owed(clock::now_ms()).await.map_err(from_store)?;
-            if attempts.iter().any(|attempt| owed.contains(attempt)) {
+            let unrefunded = self.store.owed(clock::now_ms()).await.map_err(from_store)?;
+            if attempts.iter().any(|attempt| unrefunded.contains(attempt)) {
                 return Err(member_unavailable());
             }
 
@@ -204,7 +204,7 @@ impl Requests {
     ///
     /// They are asked before the others, because they usually refuse. The others' commitments would
     /// then leave a round that can neither end nor be signed.
-    async fn ask_uninformed_nodes(
+    async fn check_restored_nodes_commit(
         &self,
         subject: &NonSigningSubject,
         required: RequiredNodes,

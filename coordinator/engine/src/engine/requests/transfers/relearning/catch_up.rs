@@ -111,9 +111,6 @@ impl Requests {
     }
 
     /// Waits briefly until the coordinator has caught up.
-    ///
-    /// # Errors
-    /// `UNAVAILABLE`.
     pub(in crate::engine) async fn await_catch_up(&self) -> Result<(), Failure> {
         let mut changes = self.relearning.indexes.subscribe();
         let caught_up = async { while !self.has_caught_up() && changes.changed().await.is_ok() {} };
@@ -128,8 +125,7 @@ impl Requests {
             indexes.entry(node).or_insert_with(|| IndexProgress::Awaited(Instant::now()));
         });
 
-        let passes = Arc::clone(self).read_index_repeatedly(link);
-        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(passes));
+        self.spawn_until_shutdown(Arc::clone(self).read_index_repeatedly(link));
     }
 
     /// Makes passes over a node's index until the link is closed or replaced.

@@ -80,8 +80,8 @@ impl Requests {
     ) -> Vec<RelearntAttempt> {
         let mut candidates = Vec::new();
         for (bytes, signed_rounds) in histories.attempts(transfer.id()) {
-            let checked = self.check_attempt_copy(transfer, bytes, &signed_rounds, histories);
-            if let Some(candidate) = checked {
+            let candidate = self.adoptable_attempt(transfer, bytes, &signed_rounds, histories);
+            if let Some(candidate) = candidate {
                 candidates.push(candidate);
             }
         }
@@ -97,7 +97,7 @@ impl Requests {
 
     /// Returns a node's copy of an attempt if it must be adopted. `signed_rounds` are those in
     /// which a node that has it may have signed.
-    fn check_attempt_copy(
+    fn adoptable_attempt(
         &self,
         transfer: &TransferRecord,
         bytes: &Bytes,
@@ -106,10 +106,10 @@ impl Requests {
     ) -> Option<CandidateAttempt> {
         let attempt = SignedIntent::decode(bytes).ok()?;
         let claim = claims_about(transfer, bytes).into_iter().next()?;
-        let is_news =
+        let adds_information =
             transfer.may_lack_signature(request_id_of(&attempt), self.relearning.started_ms);
         let is_same_wallet = attempt.intent().wallet == transfer.signed.intent().wallet;
-        if !is_news || !is_same_wallet {
+        if !adds_information || !is_same_wallet {
             return None;
         }
 
@@ -118,11 +118,11 @@ impl Requests {
         let is_doubtful = is_by_former_key && !self.has_honest_witness(bytes, histories);
 
         // A doubtful attempt may come from a dishonest node with a stolen key. It must not stop the
-        // transfer with another conflict key, nor end the current round if most nodes deny it.
+        // transfer with another conflict key, nor end the current round if most nodes lack it.
         let stops_transfer = transfer.has_other_conflict_key(claim.round(), &claim.conflict_key);
         let ends_round = claim.round() > transfer.round();
-        let is_denied = !histories.may_be_acknowledged(bytes);
-        if is_doubtful && (stops_transfer || (ends_round && is_denied)) {
+        let is_unknown_to_most = !histories.may_be_acknowledged(bytes);
+        if is_doubtful && (stops_transfer || (ends_round && is_unknown_to_most)) {
             return None;
         }
 
@@ -143,10 +143,9 @@ impl Requests {
     ) -> Option<AuthenticCopy> {
         let policy = self.governance.policy().ok()?;
         let keys = self.key_lifecycle.keys();
-        let cluster_id = self.cluster.cluster_id.as_str();
         let signed = SignedIntent::decode(bytes).ok()?;
 
-        match intake::read(cluster_id, &policy, keys, bytes.clone()) {
+        match self.read_intake(&policy, bytes.clone()) {
             Ok(intake) => {
                 // It was accepted before, so the bound on open requests does not apply.
                 let row = intake.row(&policy, usize::MAX);

@@ -38,28 +38,15 @@ pub(super) struct Histories {
     pub(super) is_settled: bool,
 }
 
-/// One node's answer about an idempotency key.
-struct NodeAnswer {
-    node: u16,
-    /// `None` if the call has failed.
-    history: Option<TransferHistory>,
-}
-
 fn has_copy(history: &TransferHistory, copy: &Bytes) -> bool {
     history.signed_transfer == *copy || history.attempts.contains(copy)
 }
 
-fn is_key_holder(history: &TransferHistory, id: TransferId) -> bool {
+fn has_bound_key_to(history: &TransferHistory, id: TransferId) -> bool {
     history.key_holder == id.as_bytes()[..]
 }
 
 impl Histories {
-    fn add(&mut self, answer: NodeAnswer) {
-        if let Some(history) = answer.history {
-            self.by_node.insert(answer.node, history);
-        }
-    }
-
     /// Counts the quota holders whose answer passes a filter.
     fn count(&self, filter: impl Fn(&TransferHistory) -> bool) -> usize {
         self.holders.iter().filter(|node| self.by_node.get(node).is_some_and(&filter)).count()
@@ -109,8 +96,8 @@ impl Histories {
     pub(super) fn may_be_bound_to(&self, id: TransferId) -> bool {
         self.has_majority_without(|history| {
             // A node that may have lost records denies it only by naming another request.
-            let knows_holder = history.is_complete || !history.key_holder.is_empty();
-            knows_holder && !is_key_holder(history, id)
+            let knows_binding = history.is_complete || !history.key_holder.is_empty();
+            knows_binding && !has_bound_key_to(history, id)
         })
     }
 
@@ -127,7 +114,7 @@ impl Histories {
     /// signed.
     pub(super) fn attempts(&self, id: TransferId) -> BTreeMap<&Bytes, BTreeSet<u32>> {
         let mut attempts: BTreeMap<_, BTreeSet<u32>> = BTreeMap::new();
-        for history in self.by_node.values().filter(|history| is_key_holder(history, id)) {
+        for history in self.by_node.values().filter(|history| has_bound_key_to(history, id)) {
             for attempt in &history.attempts {
                 attempts.entry(attempt).or_default().extend(&history.signed_rounds);
             }
@@ -136,13 +123,17 @@ impl Histories {
     }
 }
 
-/// Asks one node.
-async fn ask(link: Arc<Link>, query: HistoryQuery, listed_by: Option<u16>) -> NodeAnswer {
+/// Returns a node's number and history; `None` if the call fails.
+async fn ask(
+    link: Arc<Link>,
+    query: HistoryQuery,
+    listed_by: Option<u16>,
+) -> Option<(u16, TransferHistory)> {
     let node = link.index();
     let timeout = if listed_by == Some(node) { LISTING_NODE_TIMEOUT } else { NODE_TIMEOUT };
     match link.query(node_query::Kind::History(query), timeout).await {
-        Ok(node_reply::Kind::History(history)) => NodeAnswer { node, history: Some(history) },
-        _ => NodeAnswer { node, history: None },
+        Ok(node_reply::Kind::History(history)) => Some((node, history)),
+        _ => None,
     }
 }
 
@@ -153,8 +144,8 @@ pub(in crate::engine::requests::transfers) async fn has_complete_history(
 ) -> Option<bool> {
     let signed_transfer = transfer.encode().into();
     let query = HistoryQuery { signed_transfer, ..HistoryQuery::default() };
-    let answer = ask(Arc::clone(link), query, None).await;
-    Some(answer.history?.is_complete)
+    let (_, history) = ask(Arc::clone(link), query, None).await?;
+    Some(history.is_complete)
 }
 
 impl Requests {
@@ -175,13 +166,13 @@ impl Requests {
         while !histories.has_complete_majority(listed_by)
             && let Some(answer) = answers.next().await
         {
-            histories.add(answer);
+            histories.by_node.extend(answer);
         }
 
         if histories.has_copies() {
             let mut late = pin!(answers.take_until(tokio::time::sleep(LATE_ANSWER_WAIT)));
             while let Some(answer) = late.next().await {
-                histories.add(answer);
+                histories.by_node.extend(answer);
             }
         }
 
