@@ -18,15 +18,16 @@ use crate::{
     profile::signer::ProfileSigner,
 };
 
+/// The version number with which `Client::policy` returns the active policy.
+pub(crate) const ACTIVE_VERSION: u64 = 0;
+
 const CLUSTER_FILE_HINT: &str =
     "pass the cluster file with --cluster or in QUORATE_CLUSTER, or save it with `quorate login`";
 
 /// The global options and output settings of a subcommand.
 #[derive(Clone, Debug)]
 pub(crate) struct Context {
-    /// The global options.
     pub(crate) common: Common,
-    /// The output settings.
     pub(crate) output: Output,
     /// The source of the cluster's state.
     pub(crate) source: Source,
@@ -35,18 +36,15 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Connects with the identity from `--as`, or else with the default identity `usual` (`client`
-    /// or `operator`). A subcommand that signs offline gets an unconnected client instead.
-    ///
-    /// # Errors
-    /// A file is missing or invalid, or the coordinator is unreachable.
-    pub(crate) async fn connect(&self, usual: &str) -> Result<Client, Fail> {
+    /// Connects with the identity from `--as`, or else with `default_identity` (`client` or
+    /// `operator`). A subcommand that signs offline gets an unconnected client instead.
+    pub(crate) async fn connect(&self, default_identity: &str) -> Result<Client, Fail> {
         match &self.source {
-            Source::Coordinator => self.dial(usual, DEFAULT_TIMEOUT).await,
-            Source::CoordinatorUnless(how) => {
-                self.dial(usual, DEFAULT_TIMEOUT).await.map_err(|fail| {
+            Source::Coordinator => self.dial(default_identity, DEFAULT_TIMEOUT).await,
+            Source::CoordinatorUnless(offline_hint) => {
+                self.dial(default_identity, DEFAULT_TIMEOUT).await.map_err(|fail| {
                     let first = fail.hint.clone().map(|hint| hint + ". ");
-                    fail.hint(first.unwrap_or_default() + how)
+                    fail.hint(first.unwrap_or_default() + offline_hint)
                 })
             }
             Source::File(path) => self.offline(path),
@@ -86,20 +84,25 @@ impl Context {
     }
 
     /// Connects to the coordinator, with a timeout for each call.
-    pub(crate) async fn dial(&self, usual: &str, timeout: Duration) -> Result<Client, Fail> {
-        let mut options = self.options(usual);
+    pub(crate) async fn dial(
+        &self,
+        default_identity: &str,
+        timeout: Duration,
+    ) -> Result<Client, Fail> {
+        let mut options = self.options(default_identity);
         options.timeout = timeout;
         let connected = Client::connect(&options).await;
         connected.map_err(|error| self.connection_failure(error))
     }
 
-    /// Returns the options of a connection with the identity from `--as`, or else `usual`.
-    pub(crate) fn options(&self, usual: &str) -> Options {
+    /// Returns the options of a connection with the identity from `--as`, or else `default_identity`.
+    pub(crate) fn options(&self, default_identity: &str) -> Options {
         // A party with only one of the default identities uses it for everything that its role
         // allows.
         let cluster = &self.common.cluster;
-        let mut names = [usual, "client", "operator"].into_iter();
-        let name = names.find(|name| cluster.with_file_name(name).exists()).unwrap_or(usual);
+        let mut names = [default_identity, "client", "operator"].into_iter();
+        let name =
+            names.find(|name| cluster.with_file_name(name).exists()).unwrap_or(default_identity);
         let mut options = Options::beside(cluster, name);
 
         // `Lifetime` adds the delay, unless `--valid-for` states a lifetime.

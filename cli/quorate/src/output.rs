@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, IsTerminal},
+    ops::Range,
     time::Duration,
 };
 
@@ -14,7 +15,6 @@ pub(crate) struct Progress(Option<ProgressBar>);
 
 impl Progress {
     /// Shows a spinner on standard error, if that is a terminal and `--quiet` is not set.
-    #[must_use]
     pub(crate) fn spinner(output: Output, text: &str) -> Self {
         if output.is_quiet() || !io::stderr().is_terminal() {
             return Self(None);
@@ -26,7 +26,6 @@ impl Progress {
     }
 
     /// Shows a progress bar of `length` steps, under the same conditions as [`Self::spinner`].
-    #[must_use]
     pub(crate) fn bar(output: Output, length: u64, text: &str) -> Self {
         if output.is_quiet() || !io::stderr().is_terminal() {
             return Self(None);
@@ -39,14 +38,12 @@ impl Progress {
         Self(Some(bar))
     }
 
-    /// Sets the message.
     pub(crate) fn message(&self, text: &str) {
         if let Some(bar) = &self.0 {
             bar.set_message(text.to_owned());
         }
     }
 
-    /// Advances by one step.
     pub(crate) fn step(&self) {
         if let Some(bar) = &self.0 {
             bar.inc(1);
@@ -62,8 +59,11 @@ impl Drop for Progress {
     }
 }
 
+/// The argument of [`aligned`] for a table that has only text.
+pub(crate) const NO_NUMBERS: Range<usize> = 0..0;
+
 /// Aligns a table. The columns in `numbers` are aligned to the right.
-pub(crate) fn aligned(table: &[Vec<String>], numbers: std::ops::Range<usize>) -> String {
+pub(crate) fn aligned(table: &[Vec<String>], numbers: Range<usize>) -> String {
     let mut widths = vec![0; table.iter().map(Vec::len).max().unwrap_or(0)];
     for row in table {
         for (width, cell) in widths.iter_mut().zip(row) {

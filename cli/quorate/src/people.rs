@@ -68,9 +68,6 @@ pub(crate) enum Signing {
 ///
 /// `fresh` creates the statement. `check` must reject a body written earlier unless it matches the
 /// current request.
-///
-/// # Errors
-/// A file cannot be read or written, or the statement does not match the request.
 pub(crate) fn sign(
     context: &Context,
     args: &PersonArgs,
@@ -119,7 +116,6 @@ fn read_ssh_signed(
 }
 
 /// Returns the `ssh-keygen` command that signs a body.
-#[must_use]
 pub(crate) fn ssh_command(body: &Path) -> String {
     format!("ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 {}", body.display())
 }
@@ -128,9 +124,6 @@ pub(crate) fn ssh_command(body: &Path) -> String {
 ///
 /// The same signer's earlier statement on the same subject is replaced, because it would otherwise
 /// be sent instead of this one. No other file is overwritten.
-///
-/// # Errors
-/// The file has other content or cannot be written.
 pub(crate) fn write_statement(path: &Path, signed: &SignedStatement) -> Result<&'static str, Fail> {
     let Ok(earlier) = read_statement(path) else {
         disk::write_new(path, &signed.encode())?;

@@ -100,7 +100,7 @@ pub(crate) fn parse(
     mut words: Vec<OsString>,
 ) -> Result<(CommandLine, Option<ProfileSigner>), ParseError> {
     let mut tree = strict_command();
-    let (matches, incomplete) = match tree.try_get_matches_from_mut(&words) {
+    let (matches, strict_error) = match tree.try_get_matches_from_mut(&words) {
         Ok(matches) => (matches, None),
         Err(error) if error.kind() == ErrorKind::DisplayVersion => return Err(error.into()),
         Err(error) => {
@@ -112,7 +112,7 @@ pub(crate) fn parse(
 
     let mut common = Common::from_arg_matches(&matches)?;
     let output = Output::new(common.json, common.quiet);
-    let invocation = Invocation::new(&tree, &matches, incomplete.is_some());
+    let invocation = Invocation::new(&tree, &matches, strict_error.is_some());
     let supplied = complete(&invocation, &mut common, output)
         .map_err(|fail| ParseError::Profile(fail, output))?;
     let (signer, flags) = match supplied {
@@ -120,7 +120,8 @@ pub(crate) fn parse(
         None => (None, Vec::new()),
     };
 
-    let matches = match incomplete {
+    // With the profile's flags, the strict parser gets a second try.
+    let matches = match strict_error {
         None if flags.is_empty() => matches,
         Some(error) if flags.is_empty() => return Err(error.into()),
         _ => {
@@ -160,8 +161,8 @@ fn complete(
     }
 
     // The subcommand reports what it lacks; this only explains why the profile did not supply it.
-    let explains = lacks_signer || !has_cluster;
-    let notes = Output::new(common.json, common.quiet || !explains);
+    let wants_notes = lacks_signer || !has_cluster;
+    let notes = Output::new(common.json, common.quiet || !wants_notes);
     Ok(apply(DEFAULT, invocation, common, has_cluster, notes).unwrap_or_else(|fail| {
         notes.note(&format!("profile {DEFAULT} is not used: {fail}"));
         None
@@ -270,6 +271,7 @@ impl<'a> Invocation<'a> {
         self.has_any(&["signing-key", "ssh-body", "ssh"])
     }
 
+    /// Returns whether the subcommand signs as a person, but lacks the name or the key.
     fn lacks_person(&self) -> bool {
         let (Some(person), Some(_)) = (self.flag("person"), self.flag("signing-key")) else {
             return false;
@@ -280,6 +282,7 @@ impl<'a> Invocation<'a> {
         self.is_incomplete || (signs && !is_complete && !self.has_any(&["dry-run", "draft"]))
     }
 
+    /// Returns whether the subcommand needs an initiator that the flags do not give in full.
     fn lacks_initiator(&self) -> bool {
         let signs = self.is_incomplete
             || self.has_any(&["blockhash-from"])
@@ -287,19 +290,18 @@ impl<'a> Invocation<'a> {
             || (self.is_in(&["request submit", "request explain", "request blockhash"])
                 && !self.has_any(&["intent"]));
         let is_complete = self.has_any(&["initiator"]) && self.has_any(&["initiator-key"]);
-        let looks_up_key = self.is_in(&["transfer status"])
+        let looks_up_idempotency_key = self.is_in(&["transfer status"])
             && self.has_any(&["idempotency-key"])
             && !self.has_any(&["initiator"]);
-        looks_up_key || (signs && !is_complete && self.flag("initiator-key").is_some())
+        looks_up_idempotency_key || (signs && !is_complete && self.flag("initiator-key").is_some())
     }
 
-    /// Returns whether a flag is absent or has the profile's value.
-    fn allows(&self, long: &str, value: &str) -> bool {
+    fn is_absent_or(&self, long: &str, value: &str) -> bool {
         self.value(long).is_none_or(|given| given == value)
     }
 
     /// Returns the flag with its value, unless the command line has it.
-    fn missing(&self, long: &str, value: impl AsRef<OsStr>) -> Option<OsString> {
+    fn flag_if_absent(&self, long: &str, value: impl AsRef<OsStr>) -> Option<OsString> {
         if self.value(long).is_some() {
             return None;
         }
@@ -318,18 +320,18 @@ impl<'a> Invocation<'a> {
             _ => None,
         };
         let mut candidates = profile.person.iter().chain(&initiator);
-        let person = candidates.find(|person| self.allows("person", &person.id))?;
+        let person = candidates.find(|person| self.is_absent_or("person", &person.id))?;
 
-        let key = if self.has_key() || !self.allows("credential", &person.credential) {
+        let key = if self.has_key() || !self.is_absent_or("credential", &person.credential) {
             None
         } else if self.flag("ssh").is_some() && ssh_key::is_ssh_key(&person.key) {
             Some("--ssh".into())
         } else {
-            self.missing("signing-key", &person.key)
+            self.flag_if_absent("signing-key", &person.key)
         };
         let flags = [
-            self.missing("person", &person.id),
-            self.missing("credential", &person.credential),
+            self.flag_if_absent("person", &person.id),
+            self.flag_if_absent("credential", &person.credential),
             key,
         ];
         let credential = self.value("credential").unwrap_or_else(|| person.credential.as_ref());
@@ -342,10 +344,11 @@ impl<'a> Invocation<'a> {
         let initiator = profile
             .initiator
             .as_ref()
-            .filter(|initiator| self.allows("initiator", &initiator.id))?;
+            .filter(|initiator| self.is_absent_or("initiator", &initiator.id))?;
         let flags = [
-            self.missing("initiator", &initiator.id),
-            self.flag("initiator-key").and_then(|_| self.missing("initiator-key", &initiator.key)),
+            self.flag_if_absent("initiator", &initiator.id),
+            self.flag("initiator-key")
+                .and_then(|_| self.flag_if_absent("initiator-key", &initiator.key)),
         ];
         Some((format!("initiator {}", initiator.id), flags.into_iter().flatten().collect()))
     }

@@ -112,11 +112,11 @@ async fn list(context: &Context, args: &AllowanceListArgs) -> Result<Reply, Fail
         };
         let found = search(context, source, &policy, wallet).await?;
 
-        let (own, allowances): (Vec<_>, Vec<_>) =
+        let (descriptions, allowances): (Vec<_>, Vec<_>) =
             found.allowances.iter().map(|allowance| describe(&policy, chain, allowance)).unzip();
-        let summary = if own.is_empty() { " no allowances" } else { "" };
+        let summary = if descriptions.is_empty() { " no allowances" } else { "" };
         lines.push(format!("{id} ({address}) at block {}:{summary}", found.block));
-        lines.extend(own.iter().map(|line| format!("  {line}")));
+        lines.extend(descriptions.iter().map(|line| format!("  {line}")));
         if found.omitted > 0 {
             lines.push("  further allowances of unknown tokens were not read".to_owned());
         }

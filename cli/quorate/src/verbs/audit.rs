@@ -13,7 +13,7 @@ use quorate_audit::{Error, IndexedEntry, Kind, Query, Reader};
 use quorate_node_cli::clock::now_ms;
 use serde_json::json;
 
-use self::source::{Source, fail};
+use self::source::{Source, log_failure};
 use super::{
     evidence, report,
     request::{list::parse_time, parse_id},
@@ -85,7 +85,7 @@ fn matching_entries<'a>(
     reader: &'a Reader,
     query: &Query,
 ) -> impl Iterator<Item = Result<IndexedEntry, Fail>> + use<'a> {
-    reader.search(query.clone()).map(|record| record.map_err(fail))
+    reader.search(query.clone()).map(|record| record.map_err(log_failure))
 }
 
 /// Waits until the log has more entries, and sets `query` to the first of them.
@@ -99,10 +99,10 @@ fn wait_for_more(reader: &mut Reader, query: &mut Query) -> Result<(), Fail> {
     while reader.size() == query.from {
         std::thread::sleep(POLL);
         reader.refresh().map_err(|error| match error {
-            Error::OtherLog => source::broken(
+            Error::OtherLog => source::tampered_log(
                 "the log was replaced, truncated or rewritten while it was being read",
             ),
-            other => fail(other),
+            other => log_failure(other),
         })?;
     }
     Ok(())
@@ -110,7 +110,7 @@ fn wait_for_more(reader: &mut Reader, query: &mut Query) -> Result<(), Fail> {
 
 fn prove(args: &AuditProveArgs) -> Result<Reply, Fail> {
     let reader = Source::find(&args.log)?.open()?;
-    let proof = reader.prove(args.index).map_err(fail)?;
+    let proof = reader.prove(args.index).map_err(log_failure)?;
     let text = proof.to_string();
     let size = proof.checkpoint().size();
     let human = match &args.out {

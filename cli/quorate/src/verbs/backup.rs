@@ -25,10 +25,6 @@ use crate::{
     people::write_secret,
 };
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// A file is invalid or cannot be written, or a backup or recovery key is unusable.
 pub(crate) async fn run(context: &Context, command: BackupCommand) -> Result<Reply, Fail> {
     let command = match command {
         BackupCommand::Keygen(args) => return keygen(&args),
@@ -155,14 +151,6 @@ fn write_parts(key: &ExchangeKey, out: &Path, needed: u16, parts: u16) -> Result
     );
     let json = json!({"recovery_key": public, "files": files, "needed": needed, "split": split});
     Ok(Reply::new(human, json))
-}
-
-/// Parses a public recovery key, given as hexadecimal digits or as a file that contains them.
-///
-/// # Errors
-/// The text is neither.
-pub(crate) fn recipient(text: &str) -> Result<[u8; 32], Fail> {
-    commands::backup::recipient(text).map_err(Fail::from)
 }
 
 fn offline_hint(fail: Fail) -> Fail {

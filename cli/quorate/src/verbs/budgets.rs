@@ -1,4 +1,6 @@
 //! The use of budgets, as text and JSON. All of it is the coordinator's claim.
+//!
+//! A *bound* is one maximum of a budget: an amount or a count, for one payment or for a window.
 
 use std::cmp::Reverse;
 

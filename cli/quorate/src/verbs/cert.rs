@@ -36,10 +36,6 @@ const OR_PUBLISH: &str = "or send it through the coordinator with `quorate cert 
 /// The next step after a change of the cluster file.
 const DISTRIBUTE: &str = "Send it to every host. Each party compares the fingerprint, with `quorate setup review cluster.toml --dir DIR`, and installs it with `quorate setup accept`.";
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// A file is missing, invalid or cannot be written.
 pub(crate) async fn run(context: &Context, command: &CertCommand) -> Result<Reply, Fail> {
     match command {
         CertCommand::Issue(args) => issue(context, args),

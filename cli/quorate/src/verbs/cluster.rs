@@ -26,10 +26,6 @@ use crate::{
     output::{Reply, printable},
 };
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The directory cannot be written, or the coordinator is unreachable.
 pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, Fail> {
     match command {
         ClusterCommand::Init(args) => trial::init::run(*args, context.output),
@@ -61,13 +57,13 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
         (version, true) => format!("version {version}"),
         (version, false) => format!("version {version} (not active)"),
     };
-    let stopped = match &info.freeze {
-        Some(freeze) if freeze.frozen => format!("YES: {}", super::freeze::words(freeze)),
+    let frozen_text = match &info.freeze {
+        Some(freeze) if freeze.frozen => format!("YES: {}", super::freeze::describe(freeze)),
         _ => "no".to_owned(),
     };
 
     let mut human = format!(
-        "cluster   {}\nthreshold {} of {}\npolicy    {in_force}\nfrozen    {stopped}\n",
+        "cluster   {}\nthreshold {} of {}\npolicy    {in_force}\nfrozen    {frozen_text}\n",
         info.cluster_id,
         info.threshold,
         info.nodes.len(),

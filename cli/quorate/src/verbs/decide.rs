@@ -29,11 +29,8 @@ use crate::{
     terminal,
 };
 
-/// `quorate approve`.
-///
-/// # Errors
-/// The request cannot be decoded locally, a node decodes it differently, the approver declines, or
-/// the statement is refused.
+/// `quorate approve`. Fails if the request cannot be decoded locally, or if a node decodes it
+/// differently.
 pub(crate) async fn approve(context: &Context, args: &ApproveArgs) -> Result<Reply, Fail> {
     let namespace = &args.namespace;
     let expected = args.compare.as_deref().map(|path| ExpectedFile { path, namespace });
@@ -41,9 +38,6 @@ pub(crate) async fn approve(context: &Context, args: &ApproveArgs) -> Result<Rep
 }
 
 /// `quorate reject`.
-///
-/// # Errors
-/// As for [`approve`], but the nodes' summaries are not fetched.
 pub(crate) async fn reject(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
     decide(context, args, Decision::Reject, None).await
 }

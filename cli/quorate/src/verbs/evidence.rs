@@ -17,10 +17,6 @@ use crate::{
     output::Reply,
 };
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// A file cannot be read, or the evidence is invalid.
 pub(crate) fn run(context: &Context, command: &EvidenceCommand) -> Result<Reply, Fail> {
     let EvidenceCommand::Verify(args) = command;
     let path = &context.common.cluster;

@@ -26,22 +26,19 @@ use crate::{
 const WHY_IT_WAITS: &str = "an unfreeze waits for the policy's delay, and from schema 4 on at least an hour unless each person who froze has signed it";
 
 /// `quorate freeze`.
-///
-/// # Errors
-/// The statement is refused, or the coordinator is unreachable.
 pub(crate) async fn freeze(context: &Context, args: &FreezeArgs) -> Result<Reply, Fail> {
     let Signing::Done(signed) = sign_freeze(context, &args.person)? else {
         return Ok(written(&args.person));
     };
     match &args.out {
-        Some(out) => Ok(write_order(out, &signed, "freeze")?
+        Some(out) => Ok(write_stop(out, &signed, "freeze")?
             .line("a key stops signing once the number of unfrozen nodes is below its threshold")),
         None => send(context, &signed).await,
     }
 }
 
 fn sign_freeze(context: &Context, person: &PersonArgs) -> Result<Signing, Fail> {
-    let fresh = || Ok(Statement::Freeze(Freeze { common: common_of(context, person)? }));
+    let fresh = || Ok(Statement::Freeze(Freeze { common: statement_header(context, person)? }));
     let check = |statement: &Statement| match statement {
         Statement::Freeze(_) => Ok(()),
         _ => Err(Fail::invalid("the statement is not a freeze")),
@@ -77,7 +74,7 @@ pub(super) fn hint_bypass(fail: Fail) -> Fail {
 }
 
 /// Writes a freeze or suspension to a file, and explains how to deliver it.
-pub(super) fn write_order(
+pub(super) fn write_stop(
     out: &Path,
     signed: &SignedStatement,
     subcommand: &str,
@@ -101,9 +98,6 @@ fn record_of(signed: &SignedStatement) -> RecordId {
 }
 
 /// `quorate unfreeze`.
-///
-/// # Errors
-/// The quorum is incomplete, a statement is refused, or the coordinator is unreachable.
 pub(crate) async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<Reply, Fail> {
     let mut statements = read_statements(&args.statements)?;
     if let Some(person) = &args.person() {
@@ -134,13 +128,14 @@ async fn sign_unfreeze(
     person: &PersonArgs,
 ) -> Result<Signing, Fail> {
     let named = named_freezes(&args.freezes)?;
+    // With --ssh-signature, the body that was signed already lists its freezes.
     let freezes = match (&named, &person.ssh_signature) {
         (None, None) => freezes_to_lift(context, args).await?,
         _ => named.clone(),
     };
 
     let fresh = || {
-        let common = common_of(context, person)?;
+        let common = statement_header(context, person)?;
         Ok(match freezes {
             Some(freezes) => Statement::Lift(NamedUnfreeze { common, freezes }),
             None => Statement::Unfreeze(Unfreeze { common }),
@@ -242,7 +237,7 @@ async fn refused(client: &Client, error: Error) -> Fail {
         ),
         Exit::Conflict => match client.cluster_info().await {
             Ok(info) => {
-                let state = words(&info.freeze.unwrap_or_default());
+                let state = describe(&info.freeze.unwrap_or_default());
                 Fail::new(Exit::Conflict, format_args!("nothing is left to lift: {state}"))
             }
             Err(_) => fail,
@@ -251,7 +246,10 @@ async fn refused(client: &Client, error: Error) -> Fail {
     }
 }
 
-pub(super) fn common_of(context: &Context, person: &PersonArgs) -> Result<StatementHeader, Fail> {
+pub(super) fn statement_header(
+    context: &Context,
+    person: &PersonArgs,
+) -> Result<StatementHeader, Fail> {
     let cluster = context.cluster_file()?.cluster_id;
     people::common(cluster.as_str(), &person.person, &person.credential)
 }
@@ -270,7 +268,7 @@ pub(super) fn written(person: &PersonArgs) -> Reply {
 }
 
 fn state_reply(state: &FreezeState) -> Reply {
-    Reply::new(words(state), state_object(state))
+    Reply::new(describe(state), state_object(state))
 }
 
 fn state_object(state: &FreezeState) -> Value {
@@ -279,9 +277,9 @@ fn state_object(state: &FreezeState) -> Value {
     })
 }
 
-/// Describes whether signing is frozen, by whom, and how the freeze ends.
-#[must_use]
-pub(crate) fn words(state: &FreezeState) -> String {
+/// Describes whether signing is frozen, by whom, and how the freeze ends. `lifts_ms` is 0 until an
+/// unfreeze has its quorum.
+pub(crate) fn describe(state: &FreezeState) -> String {
     match (state.frozen, state.lifts_ms) {
         (true, 0) => format!(
             "frozen by {} since {}, until a quorum lifts it with `quorate unfreeze`",

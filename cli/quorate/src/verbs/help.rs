@@ -21,9 +21,6 @@ const TOPICS: [(&str, &str); 2] = [
 ];
 
 /// `quorate help`.
-///
-/// # Errors
-/// There is no such topic or subcommand.
 pub(crate) fn run(args: &HelpArgs) -> Result<Reply, Fail> {
     let topic = args.topic.join(" ");
     if let Some((_, text)) = TOPICS.into_iter().find(|(name, _)| *name == topic) {
@@ -72,7 +69,6 @@ fn without_hidden(command: &'static Command) -> Command {
 }
 
 /// `quorate setup completion`.
-#[must_use]
 pub(crate) fn completion(shell: clap_complete::Shell) -> Reply {
     // clap takes only static names.
     static TREE: LazyLock<Command> = LazyLock::new(command);

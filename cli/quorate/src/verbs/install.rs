@@ -9,7 +9,6 @@ use crate::{
     output::{Reply, printable},
 };
 
-/// Runs the subcommand.
 pub(crate) fn run(args: &InstallArgs) -> Result<Reply, Fail> {
     let options = InstallOptions {
         instance: args.name.as_deref(),

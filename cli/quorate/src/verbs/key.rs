@@ -38,10 +38,6 @@ use crate::{
     output::{Progress, Reply},
 };
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The coordinator is unreachable or refuses the request, or key generation fails.
 pub(crate) async fn run(context: &Context, command: KeyCommand) -> Result<Reply, Fail> {
     match command {
         KeyCommand::Create(args) => create(context, &args).await,
@@ -113,7 +109,7 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
         args.scheme,
         address_lines(&shown),
         withheld_line(refusal.as_deref()),
-        confirmed.line,
+        confirmed.line(),
     );
 
     let chain_code = chains.is_ok().then(|| hex::encode(key.chain_code()));
@@ -121,7 +117,7 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
         "name": args.name, "key_id": key_id, "scheme": args.scheme, "threshold": threshold,
         "public_key": public_key, "address": default_address(&shown), "addresses": addresses_by_chain(&shown),
         "chain_code": chain_code, "request_id": hex::encode(&end.request_id),
-        "confirmed_by": confirmed.json, "confirmed": confirmed.reach_threshold,
+        "confirmed_by": confirmed.nodes, "confirmed": confirmed.reach_threshold,
         "fit_for_funds": is_fit, "addresses_withheld": refusal,
     });
     Ok(Reply::new(human, json))
@@ -173,7 +169,7 @@ fn addresses_by_chain(addresses: &[ChainAddress]) -> Value {
     addresses.iter().map(|shown| (shown.chain.as_str(), shown.address.as_str())).collect()
 }
 
-/// The address on the scheme's most common chain.
+/// The address on the scheme's most common chain, which the list has last.
 fn default_address(addresses: &[ChainAddress]) -> Option<&str> {
     addresses.last().map(|shown| shown.address.as_str())
 }
@@ -222,21 +218,20 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
 /// The time that the nodes get to confirm a new key.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(10);
 
-/// The nodes that signed that the key has this name, as text and JSON.
+/// The nodes that signed that the key has this name.
 struct Confirmations {
-    line: String,
-    json: Value,
+    nodes: Vec<u16>,
     reach_threshold: bool,
 }
 
 impl Confirmations {
     fn new(client: &Client, info: &KeyInfo) -> Self {
         let nodes = keys::confirmed_by(client.cluster(), info);
-        Self {
-            line: format!("confirmed   by the signatures of nodes {nodes:?}\n"),
-            reach_threshold: nodes.len() >= usize::from(client.cluster().threshold),
-            json: json!(nodes),
-        }
+        Self { reach_threshold: nodes.len() >= usize::from(client.cluster().threshold), nodes }
+    }
+
+    fn line(&self) -> String {
+        format!("confirmed   by the signatures of nodes {:?}\n", self.nodes)
     }
 }
 
@@ -245,18 +240,12 @@ async fn wait_for_confirmations(client: &Client, name: &str) -> Result<KeyInfo, 
     let started = std::time::Instant::now();
     loop {
         let info = client.key(name).await?;
-        let confirmed = keys::confirmed_by(client.cluster(), &info).len();
-        if confirmed >= usize::from(client.cluster().threshold)
-            || started.elapsed() > CONFIRMED_WITHIN
+        if Confirmations::new(client, &info).reach_threshold || started.elapsed() > CONFIRMED_WITHIN
         {
             return Ok(info);
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-}
-
-async fn find(client: &Client, wanted: &str) -> Result<KeyInfo, Fail> {
-    select(client.keys().await?, wanted)
 }
 
 /// Selects the single key with this name, id or id prefix. Aborted generations leave their name
@@ -267,15 +256,15 @@ fn select(keys: Vec<KeyInfo>, wanted: &str) -> Result<KeyInfo, Fail> {
         .filter(|key| key.name == wanted || hex::encode(&key.key_id).starts_with(wanted));
     let (mut aborted, mut found): (Vec<_>, Vec<_>) =
         matching.partition(|key| key.is(KeyStatus::Aborted));
-    match (found.pop().or_else(|| aborted.pop()), found.pop()) {
-        (Some(key), None) => Ok(key),
-        _ => Err(Fail::invalid(format_args!("{wanted} does not select exactly one key"))
-            .hint("`quorate key list` shows names and ids")),
-    }
+    let key = if found.len() > 1 { None } else { found.pop().or_else(|| aborted.pop()) };
+    key.ok_or_else(|| {
+        Fail::invalid(format_args!("{wanted} does not select exactly one key"))
+            .hint("`quorate key list` shows names and ids")
+    })
 }
 
 /// Decodes an active key's package, and checks it against the id and public key that the
-/// coordinator reports.
+/// coordinator reports. Returns `None` for a key that has no package yet.
 fn checked_key(info: &KeyInfo) -> Result<Option<PublicKey>, Fail> {
     if info.public_package.is_empty() {
         return Ok(None);
@@ -297,10 +286,8 @@ pub(super) struct WalletKey {
 }
 
 impl WalletKey {
-    /// Finds the key of a wallet in the policy that `funding` confirms.
-    ///
-    /// # Errors
-    /// The wallet's addresses are not safe to fund.
+    /// Finds the key of a wallet in the policy that `funding` confirms. Fails unless the wallet's
+    /// addresses are safe to fund.
     pub(super) fn find(
         funding: &FundingCheck,
         listed: &[KeyInfo],
@@ -323,7 +310,7 @@ impl WalletKey {
 async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     let path = keys::path(&args.path)?;
     let client = context.connect("operator").await?;
-    let info = find(&client, &args.key).await?;
+    let info = select(client.keys().await?, &args.key)?;
     let key = checked_key(&info)?;
 
     if let (Some(path), Some(_)) = (&args.package, &key) {
@@ -350,7 +337,7 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     };
 
     let confirmed = Confirmations::new(&client, &info);
-    human.push_str(&confirmed.line);
+    human.push_str(&confirmed.line());
     let fetched = AddressChains::fetch(context, &client, None).await;
     let is_fit = fetched.as_ref().ok().and_then(|chains| chains.funding.is_fit);
     let reply = match fetched.and_then(|chains| chains.default_chains(&info, &key)) {
@@ -369,7 +356,7 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     };
     Ok(reply
         .field("fit_for_funds", is_fit.into())
-        .field("confirmed_by", confirmed.json)
+        .field("confirmed_by", confirmed.nodes.into())
         .field("confirmed", confirmed.reach_threshold.into()))
 }
 
@@ -406,7 +393,7 @@ fn show_addresses(
 async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result<Reply, Fail> {
     let path = keys::path(&args.path)?;
     let client = context.connect("operator").await?;
-    let info = find(&client, name).await?;
+    let info = select(client.keys().await?, name)?;
     let key = checked_key(&info)?.ok_or_else(|| {
         Fail::new(
             Exit::Unavailable,

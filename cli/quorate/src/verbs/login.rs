@@ -1,6 +1,7 @@
 //! `quorate login`, `logout` and `whoami`.
 
 use std::{
+    borrow::Cow,
     ffi::OsStr,
     path::{Path, PathBuf},
     time::Duration,
@@ -17,7 +18,7 @@ use serde_json::json;
 
 use crate::{
     args::login::LoginArgs,
-    context::Context,
+    context::{ACTIVE_VERSION, Context},
     device_key,
     fail::{Exit, Fail},
     output::{Reply, printable},
@@ -27,17 +28,17 @@ use crate::{
 /// The timeout for the coordinator. It is short because approvers also log in offline.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns the file that `--profile` selects, and whether it was given as a path.
-fn locate(selected: Option<&OsStr>) -> Result<(PathBuf, bool), Fail> {
-    let selector = selected.filter(|selector| !selector.is_empty()).map(OsStr::to_string_lossy);
-    let selector = selector.as_deref().unwrap_or(profile::DEFAULT);
-    Ok((profile::path_of(selector)?, profile::is_file(selector)))
+/// Returns the value of `--profile`, or else the default profile's name.
+fn selector(selected: Option<&OsStr>) -> Cow<'_, str> {
+    let selected = selected.filter(|selector| !selector.is_empty());
+    selected.map_or(Cow::Borrowed(profile::DEFAULT), OsStr::to_string_lossy)
 }
 
-/// Like [`locate`], but refuses a path to any other kind of file, which would be destroyed.
+/// Returns the profile's file. Refuses a path to any other kind of file, which would be destroyed.
 fn locate_for_change(selected: Option<&OsStr>) -> Result<PathBuf, Fail> {
-    let (path, is_file) = locate(selected)?;
-    if is_file && path.symlink_metadata().is_ok() {
+    let selector = selector(selected);
+    let path = profile::path_of(&selector)?;
+    if profile::is_file(&selector) && path.symlink_metadata().is_ok() {
         Profile::read(&path).map_err(|fail| fail.hint("nothing was changed; check --profile"))?;
     }
     Ok(path)
@@ -102,7 +103,7 @@ pub(super) fn logout(selected: Option<&OsStr>) -> Result<Reply, Fail> {
 }
 
 pub(super) fn whoami(selected: Option<&OsStr>) -> Result<Reply, Fail> {
-    let (path, _) = locate(selected)?;
+    let path = profile::path_of(&selector(selected))?;
     Ok(describe(&path, &Profile::read(&path)?))
 }
 
@@ -161,7 +162,7 @@ struct EnrolledKey {
 impl EnrolledKeys {
     async fn fetch(context: &Context, cluster: &ClusterFile) -> Result<Self, Fail> {
         let policy = match context.dial("client", FETCH_TIMEOUT).await {
-            Ok(client) => client.policy(0).await.map_err(Fail::from),
+            Ok(client) => client.policy(ACTIVE_VERSION).await.map_err(Fail::from),
             Err(fail) if context.common.identity.is_some() && fail.exit != Exit::Unavailable => {
                 return Err(fail);
             }

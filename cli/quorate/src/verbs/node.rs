@@ -27,10 +27,6 @@ pub(super) mod waits;
 /// A certificate that expires within this many days causes a warning.
 pub(crate) const WARN_DAYS: i64 = 14;
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The service fails, or the coordinator is unreachable or refuses the request.
 pub(crate) async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail> {
     match command {
         NodeCommand::Run(args) => Ok(commands::run(args).await?),
@@ -107,33 +103,32 @@ async fn stuck_without(client: &Client, index: u32) -> Result<Vec<String>, Fail>
             .hint("`quorate node status` lists the nodes"));
     }
 
-    let ready: BTreeSet<u32> = info
-        .nodes
-        .iter()
-        .filter(|node| node.connected && !node.drained && node.index != index)
-        .map(|node| node.index)
-        .collect();
+    let others = info.nodes.iter().filter(|node| node.index != index);
+    let available = others.filter(|node| node.connected && !node.drained);
+    let available = BTreeSet::from_iter(available.map(|node| node.index));
 
-    let mut keys = client.keys().await?;
-    keys.retain(|key| {
-        let members = key.holders.iter().filter(|holder| holder.member);
-        // A node may not have reported a new key yet.
-        let signs = |holder: &&KeyHolder| {
-            let report = holder.state.as_ref();
-            let holds = |state| matches!(state, Some(ShareState::Active | ShareState::Pending));
-            ready.contains(&holder.node) && report.is_none_or(|report| holds(report.state()))
-        };
-        let left = members.clone().filter(signs).count();
-        key.is(KeyStatus::Active)
-            && members.into_iter().any(|holder| holder.node == index)
-            && u32::try_from(left).is_ok_and(|left| left < key.threshold)
+    let mut stuck = Vec::new();
+    for key in client.keys().await? {
+        let members = || key.holders.iter().filter(|holder| holder.member);
+        let is_member = members().any(|holder| holder.node == index);
+        let signers = members().filter(|holder| can_sign(holder, &available)).count();
+        let has_too_few = u32::try_from(signers).is_ok_and(|signers| signers < key.threshold);
+        if key.is(KeyStatus::Active) && is_member && has_too_few {
+            stuck.push(key.name);
+        }
+    }
+    Ok(stuck)
+}
+
+fn can_sign(holder: &KeyHolder, available: &BTreeSet<u32>) -> bool {
+    // A node may not have reported a new key yet.
+    let has_share = holder.state.as_ref().is_none_or(|report| {
+        matches!(report.state(), Some(ShareState::Active | ShareState::Pending))
     });
-
-    Ok(keys.into_iter().map(|key| key.name).collect())
+    available.contains(&holder.node) && has_share
 }
 
 /// Formats a node's status as text.
-#[must_use]
 pub(crate) fn line(node: &NodeInfo) -> String {
     let mut words = vec![if node.connected { "connected" } else { "away" }];
     let status = node.status.clone().unwrap_or_default();
@@ -167,12 +162,12 @@ pub(crate) fn line(node: &NodeInfo) -> String {
 }
 
 /// Lists the problems at a node that need an operator's attention.
-#[must_use]
 pub(crate) fn warnings(node: &NodeInfo) -> Vec<String> {
     let mut warnings =
         Vec::from_iter(versions::of_node(node).map(|problem| format!("it {problem}")));
-    if let [behind @ .., next] = node.behind.as_slice() {
-        let explanation = format!("{}: {next}", behind.join("; "));
+    // The coordinator lists the ways in which the node is behind, and then the remedy.
+    if let [causes @ .., remedy] = node.behind.as_slice() {
+        let explanation = format!("{}: {remedy}", causes.join("; "));
         warnings.push(waits::one_line(&explanation));
     }
 
@@ -202,7 +197,9 @@ pub(crate) fn warnings(node: &NodeInfo) -> Vec<String> {
         warnings.push(format!("its certificate {ends}: renew it with `quorate cert request` on its host, or with quorate cert rotate node-{}", node.index));
     }
 
-    if status.free_bytes == 0 && status.free_bytes_least > 0 {
+    // A node whose writes fail reports no free bytes, whatever its disk has.
+    let cannot_write = status.free_bytes == 0 && status.free_bytes_least > 0;
+    if cannot_write {
         let warning = "it cannot write its store or its audit log and does not sign: check their disks and the node's journal";
         warnings.push(warning.to_owned());
     } else if status.free_bytes < status.free_bytes_least {
@@ -215,7 +212,6 @@ pub(crate) fn warnings(node: &NodeInfo) -> Vec<String> {
 }
 
 /// Formats a node's status as JSON.
-#[must_use]
 pub(crate) fn object(node: &NodeInfo) -> Value {
     let status = node.status.clone().unwrap_or_default();
     let keys: Vec<Value> = status

@@ -28,20 +28,16 @@ use crate::{
         cluster::funding::check_funding,
         request::{
             self,
-            prepare::{address, address_of, solana_address},
+            prepare::{address_of, base58_bytes, solana_address},
         },
         transfer::active_policy_and_hash,
     },
 };
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The wallet is not a Solana wallet, an argument is invalid, or the request fails.
 pub(crate) async fn run(context: &Context, command: NonceAccountCommand) -> Result<Reply, Fail> {
     match command {
         NonceAccountCommand::Create(WithState { args, .. }) => {
-            let wallet = wallet(context, &args.account.wallet).await?;
+            let wallet = wallet_address(context, &args.account.wallet).await?;
             let seed = &args.account.seed;
             let made = Instruction::create_nonce_account(wallet, seed, args.lamports);
             let made = made.ok_or_else(|| too_long(seed))?;
@@ -49,26 +45,25 @@ pub(crate) async fn run(context: &Context, command: NonceAccountCommand) -> Resu
         }
         NonceAccountCommand::Show(args) => show(context, &args).await,
         NonceAccountCommand::Advance(WithState { args, .. }) => {
-            let wallet = wallet(context, &args.account.seed.wallet).await?;
-            let account = account(&args.account, wallet)?;
+            let wallet = wallet_address(context, &args.account.seed.wallet).await?;
+            let account = account_address(&args.account, wallet)?;
             let advance = [Instruction::advance_nonce(account, wallet)];
             finish(context, &args.account.seed, wallet, &advance, &args.built).await
         }
         NonceAccountCommand::Close(WithState { args, .. }) => {
-            let wallet = wallet(context, &args.account.seed.wallet).await?;
-            let account = account(&args.account, wallet)?;
+            let wallet = wallet_address(context, &args.account.seed.wallet).await?;
+            let account = account_address(&args.account, wallet)?;
             let close = [Instruction::withdraw_nonce(account, wallet, wallet, args.lamports)];
             finish(context, &args.account.seed, wallet, &close, &args.built).await
         }
     }
 }
 
-/// The address of a Solana wallet.
-async fn wallet(context: &Context, id: &str) -> Result<Address, Fail> {
+async fn wallet_address(context: &Context, id: &str) -> Result<Address, Fail> {
     address_of(&context.connect("client").await?, id).await
 }
 
-/// Like [`wallet`], for an address that is printed: the nodes must confirm it.
+/// Like [`wallet_address`], for an address that is printed: the nodes must confirm it.
 async fn wallet_to_fund(context: &Context, id: &str) -> Result<Address, Fail> {
     let client = context.connect("client").await?;
     let (policy, hash) = active_policy_and_hash(&client).await?;
@@ -88,9 +83,9 @@ fn too_long(seed: &str) -> Fail {
 }
 
 /// The address of the selected nonce account.
-fn account(args: &NonceAccountArgs, wallet: Address) -> Result<Address, Fail> {
+fn account_address(args: &NonceAccountArgs, wallet: Address) -> Result<Address, Fail> {
     match &args.account {
-        Some(text) => Ok(Address::from_bytes(address("--nonce-account", text)?)),
+        Some(text) => Ok(Address::from_bytes(base58_bytes("--nonce-account", text)?)),
         None => {
             let seed = &args.seed.seed;
             build::nonce_account(wallet, seed).ok_or_else(|| too_long(seed))
@@ -107,7 +102,7 @@ async fn finish(
     built: &BuiltArgs,
 ) -> Result<Reply, Fail> {
     let blockhash = match &built.blockhash {
-        Some(text) => address("--blockhash", text)?,
+        Some(text) => base58_bytes("--blockhash", text)?,
         None => OPEN,
     };
     let message = build::message(wallet, instructions, blockhash, Version::Legacy);
@@ -132,7 +127,7 @@ async fn finish(
 async fn show(context: &Context, args: &NonceAccountShowArgs) -> Result<Reply, Fail> {
     let id = &args.account.seed.wallet;
     let wallet = wallet_to_fund(context, id).await?;
-    let address = account(&args.account, wallet)?;
+    let address = account_address(&args.account, wallet)?;
     let mut human = format!("account    {address}\nwallet     {id}, {wallet}\n");
 
     let Some(path) = &args.data else {

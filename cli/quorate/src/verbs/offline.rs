@@ -85,7 +85,7 @@ pub(super) async fn send(
         (Expected::Suspend { holder, credential }, Statement::Suspend(suspension))
             if fits(holder, &suspension.holder) && fits(credential, &suspension.suspended) =>
         {
-            suspend::send(context, &signed, (&suspension.holder, &suspension.suspended), None).await
+            suspend::send(context, &signed, &suspension.holder, &suspension.suspended, None).await
         }
         (Expected::Approve(id) | Expected::Reject(id), Statement::Approval(approval))
             if matches!(expected, Expected::Approve(_))

@@ -60,13 +60,10 @@ pub(super) async fn watch(context: &Context, id: &str) -> Result<Reply, Fail> {
 pub(super) async fn cancel(context: &Context, prefix: &str) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
     let order = find(&client, prefix).await?;
-    Ok(status_reply(&client.cancel_order(id(&order)?).await?))
+    Ok(status_reply(&client.cancel_order(id_of(&order)?).await?))
 }
 
 /// Finds the single order whose id has this prefix.
-///
-/// # Errors
-/// No order or several match, or the coordinator is unreachable.
 pub(crate) async fn find(client: &Client, wanted: &str) -> Result<OrderStatus, Fail> {
     let orders = client.orders(true, 1000).await?;
     let prefix = wanted.to_ascii_lowercase();
@@ -79,7 +76,7 @@ pub(crate) async fn find(client: &Client, wanted: &str) -> Result<OrderStatus, F
     }
 }
 
-fn id(order: &OrderStatus) -> Result<[u8; 32], Fail> {
+fn id_of(order: &OrderStatus) -> Result<[u8; 32], Fail> {
     order.request_id[..]
         .try_into()
         .map_err(|_| Fail::new(Exit::Security, "the coordinator sent an invalid order id"))
@@ -103,9 +100,6 @@ fn show_numbered(context: &Context, heading: &str, lines: &[String]) {
 }
 
 /// Shows a locally drafted order, has it signed and submits it.
-///
-/// # Errors
-/// No signer is given, or the coordinator or a node refuses the order.
 pub(crate) async fn place(
     context: &Context,
     client: &Client,
@@ -116,26 +110,25 @@ pub(crate) async fn place(
     show_and_sign(context, client, operation, args, sheet::equal_except_request_id).await
 }
 
+/// `is_same_order` compares a body that was signed with ssh-keygen to `operation`.
 async fn show_and_sign(
     context: &Context,
     client: &Client,
     operation: &KeyOperation,
     args: &OrderArgs,
-    same: fn(&KeyOperation, &KeyOperation) -> bool,
+    is_same_order: fn(&KeyOperation, &KeyOperation) -> bool,
 ) -> Result<Reply, Fail> {
     let cluster = context.cluster_file()?;
     sheet::check_node_indexes(operation, &cluster)?;
 
     let person = args.person();
-    let statement = match &person {
-        Some(person) => Some(statement_of(client, person, operation)?),
-        None => None,
-    };
+    let statement = person.as_ref().map(|person| statement_of(client, person, operation));
+    let statement = statement.transpose()?;
 
     // Compare before showing, so that the text shown is the requested order and exactly what is
     // signed.
     let check = |statement: &Statement| match KeyOperation::of(statement) {
-        Some(signed) if same(&signed, operation) => Ok(()),
+        Some(signed) if is_same_order(&signed, operation) => Ok(()),
         _ => Err(Fail::invalid("the signed body is not this order")
             .hint("write a new body with --ssh-body and sign that one")),
     };
@@ -308,17 +301,17 @@ async fn report_progress(
     };
 
     let mut end = client
-        .watch_order(id(&order)?, |now| {
-            if now.is(OperationState::Waiting) {
-                tell(format!("waiting for {}", now.missing.join(", ")));
+        .watch_order(id_of(&order)?, |update| {
+            if update.is(OperationState::Waiting) {
+                tell(format!("waiting for {}", update.missing.join(", ")));
             }
-            for key in &now.keys {
+            for key in &update.keys {
                 match keys.iter_mut().find(|held| held.key_id == key.key_id) {
                     Some(held) => held.clone_from(key),
                     None => keys.push(key.clone()),
                 }
-                if !now.is(OperationState::Waiting) {
-                    tell(status::stage(key, now));
+                if !update.is(OperationState::Waiting) {
+                    tell(status::stage(key, update));
                 }
             }
         })

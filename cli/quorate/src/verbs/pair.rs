@@ -25,10 +25,6 @@ use crate::{
     output::{Reply, printable},
 };
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The coordinator is unreachable or refuses the request, or the pair cannot be renewed.
 pub(crate) async fn run(context: &Context, command: PairCommand) -> Result<Reply, Fail> {
     match command {
         PairCommand::List => list(context).await,

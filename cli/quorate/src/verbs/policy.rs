@@ -18,7 +18,7 @@ use super::{
 use crate::{
     args::{PolicyActivateArgs, PolicyCommand},
     bounded,
-    context::Context,
+    context::{ACTIVE_VERSION, Context},
     fail::{Exit, Fail},
     output::Reply,
 };
@@ -51,10 +51,6 @@ mod warnings;
 /// The timeout for optional questions. It is short because approvers also sign offline.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The document is invalid, a signature is refused, or the coordinator is unreachable.
 pub(crate) async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fail> {
     match command {
         PolicyCommand::Edit(args) => Box::pin(edit::run(context, &args)).await,
@@ -208,7 +204,7 @@ fn refused(error: Error, document: &Path) -> Fail {
 
 /// Fetches the active policy from the coordinator.
 async fn active(client: &Client) -> Result<PolicyInfo, Fail> {
-    let info = client.policy(0).await.map_err(|error| {
+    let info = client.policy(ACTIVE_VERSION).await.map_err(|error| {
         let fail = Fail::from(error);
         match fail.exit {
             Exit::Waiting => fail.hint("`quorate proposal open` proposes the first one"),

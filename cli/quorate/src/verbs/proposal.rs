@@ -88,6 +88,7 @@ async fn open_all(
     name: &Path,
     signer: &SignerArgs,
 ) -> Result<Option<Reply>, Fail> {
+    // Fail early if no signer is given.
     signer.person()?;
     let baseline = Baseline::fetch(client).await?;
     let mut reviews = Vec::new();
@@ -317,6 +318,7 @@ async fn send(context: &Context, args: &ProposalSendArgs) -> Result<Reply, Fail>
 }
 
 async fn discard(context: &Context, args: &ProposalDiscardArgs) -> Result<Reply, Fail> {
+    // Fail early if no signer is given.
     args.signer.person()?;
     let client = context.connect("client").await?;
     if key_operation::is_selected_by(context, &client, &args.id).await {

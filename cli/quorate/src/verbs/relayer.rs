@@ -100,6 +100,7 @@ async fn serve(kind: Service, args: &RunArgs) -> Result<Reply, Fail> {
     Ok(service::stopped())
 }
 
+/// Opens the key with which a watcher revokes allowances, if it has one.
 fn revoker(config: &Config) -> Result<Option<Initiator>, Fail> {
     let Some((id, key)) = config.watch.as_ref().and_then(|watch| watch.revoker.as_ref()) else {
         return Ok(None);
@@ -133,6 +134,7 @@ fn failure(error: &RunError) -> Fail {
 
 async fn check(path: &Path) -> Result<Reply, Fail> {
     let LoadedService { config, key, top_up_key } = load(path)?;
+    // The revoker's key must open too.
     revoker(&config)?;
     let top_up_key = top_up_key.map(|key| key.public_key());
     let checks = check::check(&config, key.public_key(), top_up_key).await;

@@ -35,10 +35,6 @@ use crate::{
     people::{self, Signing},
 };
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The request is invalid, the policy denies it, or the coordinator is unreachable.
 pub(crate) async fn run(context: &Context, command: RequestCommand) -> Result<Reply, Fail> {
     match command {
         RequestCommand::Submit(WithState { args: RequestSubmitArgs { request, out }, .. }) => {
@@ -62,9 +58,6 @@ pub(crate) async fn run(context: &Context, command: RequestCommand) -> Result<Re
 }
 
 /// Parses a request id from the command line.
-///
-/// # Errors
-/// The text is not a request id.
 pub(crate) fn parse_id(text: &str) -> Result<RequestId, Fail> {
     text.parse().map_err(|e| {
         Fail::invalid(format_args!("{text}: {e}")).hint("`quorate request list` shows ids")
@@ -228,7 +221,6 @@ async fn cancel(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
 }
 
 /// Explains the next step after a body was written for `ssh-keygen`.
-#[must_use]
 pub(crate) fn ssh_body_written(args: &DecideArgs) -> Reply {
     let body = args.person.ssh_body.clone().unwrap_or_default();
     let command = people::ssh_command(&body);

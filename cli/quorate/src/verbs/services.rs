@@ -18,9 +18,6 @@ use crate::{
 };
 
 /// `quorate coordinator`.
-///
-/// # Errors
-/// The configuration is invalid, the service failed, or a file cannot be written.
 pub(crate) async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
     match command {
         ServiceCommand::Run(args) => Ok(run_coordinator(&args).await?),
@@ -87,9 +84,6 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
 }
 
 /// Waits for SIGINT, SIGTERM or SIGHUP and returns the signal's name.
-///
-/// # Errors
-/// The handlers cannot be installed.
 pub(crate) async fn stop_signal() -> Result<&'static str, Fail> {
     Ok(StopSignals::for_command()?.wait().await)
 }

@@ -9,7 +9,7 @@ use quorate_service::sinks::{
 };
 use serde_json::{Value, json};
 
-use super::audit::source::fail;
+use super::audit::source::log_failure;
 use crate::{
     args::sink::{ResumeArgs, SinkCommand},
     fail::Fail,
@@ -41,7 +41,7 @@ fn keygen(out: &Path) -> Result<Reply, Fail> {
 
 fn list(config: &Path) -> Result<Reply, Fail> {
     let service = ServiceFiles::read(config)?;
-    let log = Reader::open(&service.log()).map_err(fail)?;
+    let log = Reader::open(&service.log()).map_err(log_failure)?;
     let folder = position::folder(&service.store);
 
     let mut lines = vec![format!("{} has {} entries", log.origin(), log.size())];
@@ -78,7 +78,8 @@ fn resume(args: &ResumeArgs) -> Result<Reply, Fail> {
             .hint("`quorate audit sink list` shows the configured sinks"));
     }
 
-    let Range { start: first, end: size } = Reader::open(&service.log()).map_err(fail)?.range();
+    let Range { start: first, end: size } =
+        Reader::open(&service.log()).map_err(log_failure)?.range();
     let from = if args.from_end { args.from.or(Some(size)) } else { args.from };
     if from.is_some_and(|from| from > size) {
         return Err(Fail::invalid(format_args!("the log has {size} entries"))

@@ -19,26 +19,22 @@ use crate::{
     people::{self, Signing},
 };
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The statement is refused, or the coordinator is unreachable.
 pub(crate) async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
     let Signing::Done(signed) = sign(context, args)? else {
         return Ok(freeze::written(&args.person));
     };
     match &args.out {
-        Some(out) => Ok(freeze::write_order(out, &signed, "suspend")?.line(
+        Some(out) => Ok(freeze::write_stop(out, &signed, "suspend")?.line(
             "waiting changes that this credential signed will still take effect; `quorate suspend --statement` lists them, and a freeze stops payments meanwhile",
         )),
-        None => send(context, &signed, (&args.holder, &args.suspended), Some(&args.person)).await,
+        None => send(context, &signed, &args.holder, &args.suspended, Some(&args.person)).await,
     }
 }
 
 fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
     let fresh = || {
         Ok(Statement::Suspend(Suspend {
-            common: freeze::common_of(context, &args.person)?,
+            common: freeze::statement_header(context, &args.person)?,
             holder: args.holder.clone(),
             suspended: args.suspended.clone(),
         }))
@@ -59,7 +55,8 @@ fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
 pub(super) async fn send(
     context: &Context,
     signed: &SignedStatement,
-    (holder, credential): (&str, &str),
+    holder: &str,
+    credential: &str,
     signer: Option<&PersonArgs>,
 ) -> Result<Reply, Fail> {
     let client = context.connect("client").await.map_err(freeze::hint_bypass)?;

@@ -29,7 +29,7 @@ use crate::{
         },
     },
     certificate_metrics,
-    context::Context,
+    context::{ACTIVE_VERSION, Context},
     fail::{Exit, Fail},
     output::{Reply, printable},
 };
@@ -44,9 +44,9 @@ const REFUSED_HINT: &str = "this does not show that the transfer is unpaid; remo
 pub(super) async fn run(context: &Context, args: TransferArgs) -> Result<Reply, Fail> {
     let command = args.command.unwrap_or(TransferCommand::Send(args.send));
     // The denial of a retry or an ending is about that request, and not about its transfer.
-    let is_retry = matches!(command, TransferCommand::Retry(_) | TransferCommand::End(_));
+    let is_retry_or_ending = matches!(command, TransferCommand::Retry(_) | TransferCommand::End(_));
     let result = dispatch(context, command).await;
-    if is_retry { result } else { result.map_err(unproven) }
+    if is_retry_or_ending { result } else { result.map_err(unproven) }
 }
 
 /// Changes the exit codes that a script would take for an unpaid transfer: an error proves nothing.
@@ -141,7 +141,7 @@ pub(super) async fn active_policy(client: &Client) -> Result<Document, Fail> {
 pub(super) async fn active_policy_and_hash(
     client: &Client,
 ) -> Result<(Document, PolicyHash), Fail> {
-    let text = client.policy(0).await?.document;
+    let text = client.policy(ACTIVE_VERSION).await?.document;
     let document = Document::parse(&text).map_err(|error| {
         Fail::invalid(format_args!("failed to parse the active policy: {error}"))
             .hint("use the build that the coordinator runs")

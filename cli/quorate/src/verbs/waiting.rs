@@ -28,6 +28,7 @@ pub(super) fn short_id(change: &WaitingItem) -> String {
     format!("{:.ID_DIGITS$}", hex::encode(&change.id))
 }
 
+/// Returns whether a change still collects signatures. Only its quorum gives it an effective time.
 pub(super) const fn is_collecting(change: &WaitingItem) -> bool {
     change.effective_ms == 0
 }
@@ -39,6 +40,7 @@ pub(super) fn progress(change: &WaitingItem) -> Vec<String> {
         lines.push(format!("signed by {}", printable(&change.signed.join(", "))));
     }
     if !is_collecting(change) {
+        // After the quorum, `missing` can name only the votes of nodes.
         lines.push(match change.missing.first() {
             Some(votes) => format!("takes effect with {}", printable(votes)),
             None => format!("takes effect at {}", format_utc(change.effective_ms)),

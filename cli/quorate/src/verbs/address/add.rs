@@ -36,6 +36,7 @@ use crate::{
 /// The maximum number of skipped lines that are printed. `--json` has all.
 const MAX_PRINTED: usize = 20;
 
+/// Connects. If the additions are to be proposed, first checks that a signer is given.
 async fn open(context: &Context, args: &AdditionArgs) -> Result<Session, Fail> {
     if args.out.is_none() && !args.dry_run {
         args.signer.person()?;
@@ -108,7 +109,8 @@ pub(super) async fn import(context: &Context, args: &ImportArgs) -> Result<Reply
     Ok(add(context, &session, &args.addition, list, import.entries).await?.field("notes", notes))
 }
 
-/// Drafts the additions. Returns them with the entries that the list has already.
+/// Drafts as many additions as the entries need. Returns them with the entries that the list has
+/// already.
 ///
 /// The coordinator only chooses among the signer's own entries, and names removals that the signer
 /// sees before signing.

@@ -57,6 +57,7 @@ async fn find(
     Ok(found)
 }
 
+/// Returns whether an entry was removed or vetoed.
 fn is_gone(entry: &v1::ListedAddress) -> bool {
     matches!(EntryState::parse(&entry.state), Some(EntryState::Removed | EntryState::Vetoed))
 }
@@ -147,7 +148,7 @@ fn check_listed(
 }
 
 /// Describes the other places in which the addresses stay allowed.
-fn remaining(
+fn still_allowed(
     session: &Session,
     addresses: &[Address],
     others: &[&v1::ListedAddress],
@@ -167,6 +168,7 @@ fn remaining(
 }
 
 pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, Fail> {
+    // Fail early if no signer is given.
     args.signer.person()?;
     let addresses = args.addresses.iter().map(|text| read_address(text).map_err(invalid_field));
     let addresses: Vec<Address> = addresses.collect::<Result<_, _>>()?;
@@ -175,6 +177,7 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
     let list = list_of(&session, args, &found)?;
     let in_list: Vec<_> = found.iter().filter(|entry| entry.list == list.id.as_str()).collect();
 
+    // `draft` below replaces the time 0 with that of the statement.
     let mut removal = Removal {
         header: Header::new(&session.policy, list.id.clone(), 0),
         additions: args.addition.iter().copied().collect(),
@@ -186,7 +189,7 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
 
     let (covered, others): (Vec<_>, Vec<_>) =
         found.iter().partition(|entry| covers(&removal, entry));
-    let mut warnings = remaining(&session, &addresses, &others);
+    let mut warnings = still_allowed(&session, &addresses, &others);
     if !session.is_offline {
         check_listed(args, &removal, &addresses, &covered)?;
     } else if args.tag.is_none() && !addresses.is_empty() {

@@ -8,8 +8,8 @@ use quorate_service::sinks::position::{self, Files, Position};
 use serde_json::json;
 
 use super::{
-    source::{Source, fail, span},
-    verify::{cosigners, trust_for},
+    source::{Source, log_failure, span},
+    verify::{trust_for, verify_cosignatures},
 };
 use crate::{
     args::audit::AuditArchiveArgs,
@@ -40,8 +40,8 @@ pub(super) fn run(context: &Context, args: &AuditArchiveArgs) -> Result<Reply, F
     // Read these first: the log keeps growing, and must not end up older than they are.
     let sinks = sinks(&service)?;
     let mut log = source.open()?;
-    let cosigned = log.cosigned().map_err(fail)?;
-    log.refresh().map_err(fail)?;
+    let cosigned = log.cosigned().map_err(log_failure)?;
+    log.refresh().map_err(log_failure)?;
     check_user(&source.dir)?;
 
     let mut holds = Vec::from_iter(sinks.iter().map(|sink| Hold {
@@ -50,7 +50,7 @@ pub(super) fn run(context: &Context, args: &AuditArchiveArgs) -> Result<Reply, F
     }));
     // An archive gets no later cosignatures. Nobody cosigns a watcher's log.
     if log.origin().party() != Party::Watcher {
-        let cosigners = cosigners(&log, &cosigned, &trust_for(context, &source)?)?;
+        let cosigners = verify_cosignatures(&log, &cosigned, &trust_for(context, &source)?)?;
         let from = cosigners.iter().map(|cosigner| cosigner.size).max().unwrap_or(0);
         holds.push(Hold { from, reason: "no node has cosigned them".to_owned() });
     }
@@ -100,7 +100,7 @@ fn wanted_end(args: &AuditArchiveArgs, log: &Reader) -> Result<u64, Fail> {
     };
     let mut query = Query::default();
     query.since_ms = Some(parse_time("--before", before, now_ms()?)?);
-    let first = log.search(query).next().transpose().map_err(fail)?;
+    let first = log.search(query).next().transpose().map_err(log_failure)?;
     Ok(first.map_or_else(|| log.size(), |record| record.index))
 }
 
@@ -142,6 +142,6 @@ fn archive_failure(error: Error) -> Fail {
         Error::Io { .. } => Fail::invalid(error).hint(
             "no entry was lost; check that the archive's parent directory exists and is writable, and that both disks have free space; then repeat the command",
         ),
-        other => fail(other),
+        other => log_failure(other),
     }
 }

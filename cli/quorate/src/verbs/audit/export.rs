@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{
     lossy_path, matching_entries, query,
-    source::{Source, fail, read_saved, warn_if_partial},
+    source::{Source, log_failure, read_saved, warn_if_partial},
     wait_for_more,
 };
 use crate::{
@@ -43,7 +43,7 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
         None => args.after.clone(),
     };
     if let Some(cursor) = &after {
-        query.from = reader.resume(cursor).map_err(fail)?;
+        query.from = reader.resume(cursor).map_err(log_failure)?;
     }
     // A valid cursor shows that no earlier entry is missed.
     if after.is_none() || reader.range().end < reader.size() {
@@ -153,7 +153,7 @@ impl Export<'_> {
     /// Saves the cursor after the last entry examined, whether or not it matched.
     fn save_cursor(&self) -> Result<Option<Cursor>, Fail> {
         let last = self.reader.range().end.checked_sub(1);
-        let cursor = last.map(|last| self.reader.cursor(last)).transpose().map_err(fail)?;
+        let cursor = last.map(|last| self.reader.cursor(last)).transpose().map_err(log_failure)?;
         if let (Some(cursor), Some(path)) = (&cursor, &self.args.cursor_file) {
             disk::replace(path, format!("{cursor}\n").as_bytes())?;
         }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     matching_entries, query,
-    source::{Source, fail, warn_if_partial},
+    source::{Source, log_failure, warn_if_partial},
     wait_for_more,
 };
 use crate::{
@@ -24,7 +24,7 @@ pub(super) fn tail(args: &AuditTailArgs, output: Output) -> Result<Reply, Fail> 
     let mut query = query(&args.filter, output)?;
     let mut reader = Source::find(&args.log)?.open()?;
     warn_if_partial(&reader, output);
-    query.from = reader.start_of_last(&query, args.lines.into()).map_err(fail)?;
+    query.from = reader.start_of_last(&query, args.lines.into()).map_err(log_failure)?;
     if !args.follow {
         let records: Vec<_> = matching_entries(&reader, &query).collect::<Result<_, _>>()?;
         return Ok(listed(&reader, &records, output));
@@ -44,7 +44,7 @@ pub(super) fn search(args: &AuditSearchArgs, output: Output) -> Result<Reply, Fa
     let reader = Source::find(&args.log)?.open()?;
     warn_if_partial(&reader, output);
     if let Some(cursor) = &args.after {
-        query.from = reader.resume(cursor).map_err(fail)?;
+        query.from = reader.resume(cursor).map_err(log_failure)?;
     }
     let mut all = matching_entries(&reader, &query);
     let records: Vec<_> = all.by_ref().take(args.limit.into()).collect::<Result<_, _>>()?;

@@ -38,7 +38,7 @@ impl Source {
     }
 
     pub(super) fn open(&self) -> Result<Reader, Fail> {
-        Reader::open(&self.dir).map_err(fail)
+        Reader::open(&self.dir).map_err(log_failure)
     }
 }
 
@@ -76,15 +76,17 @@ pub(super) fn read_saved(path: &Path) -> Result<String, Fail> {
     Ok(text.trim().lines().flat_map(|line| [line.trim_end(), "\n"]).collect())
 }
 
-pub(super) fn broken(what: impl Display) -> Fail {
+/// The failure for a log that was changed after it was written.
+pub(super) fn tampered_log(what: impl Display) -> Fail {
     Fail::new(Exit::Security, what).hint(
         "preserve the directory unchanged; unless it is a faulty copy, treat this as an incident",
     )
 }
 
-pub(crate) fn fail(error: Error) -> Fail {
+/// Converts an error from reading a log.
+pub(crate) fn log_failure(error: Error) -> Fail {
     match error {
-        Error::Damaged { .. } => broken(error),
+        Error::Damaged { .. } => tampered_log(error),
         Error::NoLog(_) => Fail::invalid(error)
             .hint("a log directory contains a file `checkpoint`; a service creates the directory next to its store on first start"),
         Error::Io { kind: ErrorKind::PermissionDenied, .. } => {

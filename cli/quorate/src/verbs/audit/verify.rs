@@ -1,4 +1,6 @@
 //! `quorate audit verify`.
+//!
+//! An entry is *witnessed* if a cosignature or a checkpoint from `--against` covers it.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::{
     show,
-    source::{Source, broken, fail, read_saved, span},
+    source::{Source, log_failure, read_saved, span, tampered_log},
 };
 use crate::{
     args::audit::AuditVerifyArgs,
@@ -36,17 +38,17 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     let references = args.against.iter().map(|path| Reference::read(path, &source.dir));
     let references: Vec<_> = references.collect::<Result<_, _>>()?;
     let mut reader = source.open()?;
-    let cosigned = reader.cosigned().map_err(fail)?;
-    reader.refresh().map_err(fail)?;
+    let cosigned = reader.cosigned().map_err(log_failure)?;
+    reader.refresh().map_err(log_failure)?;
 
     let mut archives = Vec::new();
     for path in &args.archive {
-        let archive = Reader::open(path).map_err(fail)?;
-        reader.attach(&archive).map_err(fail)?;
-        cosigners(&archive, &archive.cosigned().map_err(fail)?, &trust)?;
+        let archive = Reader::open(path).map_err(log_failure)?;
+        reader.attach(&archive).map_err(log_failure)?;
+        verify_cosignatures(&archive, &archive.cosigned().map_err(log_failure)?, &trust)?;
         archives.push(archive);
     }
-    let cosigners = cosigners(&reader, &cosigned, &trust)?;
+    let cosigners = verify_cosignatures(&reader, &cosigned, &trust)?;
 
     let mut against = Vec::new();
     let mut warnings = Vec::new();
@@ -55,10 +57,10 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     }
 
     let progress = Progress::spinner(context.output, "checking every entry");
-    archives.iter().chain([&reader]).try_for_each(Reader::verify).map_err(unconfirmed)?;
+    archives.iter().chain([&reader]).try_for_each(Reader::verify).map_err(check_failure)?;
     drop(progress);
 
-    for held in WitnessedLog::read_all(&source.dir).map_err(fail)? {
+    for held in WitnessedLog::read_all(&source.dir).map_err(log_failure)? {
         if held.forked {
             let log = held.checkpoint.origin();
             let dir = held.dir.display();
@@ -68,7 +70,12 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
         }
     }
     let coverage = Coverage::of(&reader, &archives, args);
-    Ok(report(&reader, &coverage, &cosigners, &against, &warnings))
+    let sizes = cosigners.iter().map(|cosigner| cosigner.size);
+    let witnessed = sizes.chain(against.iter().map(|(_, size)| *size)).max().unwrap_or(0);
+    let verdict = Verdict::of(reader.origin().party(), &coverage, witnessed);
+
+    let exit = if verdict.is_verified() { Exit::Done } else { Exit::CheckFailed };
+    Ok(report(&reader, verdict, witnessed, &coverage, &cosigners, &against, &warnings).exit(exit))
 }
 
 /// The entries that were not verified. A log passes only if the user has accepted the absence of
@@ -85,6 +92,7 @@ impl Coverage {
         held.sort_by_key(|range| range.start);
         let mut gaps = Vec::new();
         let mut next = 0;
+        // The empty range at the end finds a gap after the last entry that is held.
         for range in held.into_iter().chain(std::iter::once(log.size()..log.size())) {
             if range.start > next {
                 gaps.push(next..range.start);
@@ -114,12 +122,13 @@ impl Coverage {
     }
 }
 
-/// Converts an error. A check that needs an absent archive can neither pass nor prove tampering.
-fn unconfirmed(error: Error) -> Fail {
+/// Like [`log_failure`], but a check that needs an absent archive neither passes nor proves
+/// tampering.
+fn check_failure(error: Error) -> Fail {
     match error {
         Error::OutOfRange { .. } => Fail::new(Exit::CheckFailed, error)
             .hint("pass the archive that holds this entry with --archive DIR"),
-        other => fail(other),
+        other => log_failure(other),
     }
 }
 
@@ -144,7 +153,8 @@ fn trust(path: &Path) -> Result<Trust, Fail> {
     Ok(Trust::new(cluster.cluster_id.as_str(), nodes))
 }
 
-fn refused(why: Invalid) -> Fail {
+/// Converts the reason why a cosignature or a proof is invalid.
+fn signature_failure(why: Invalid) -> Fail {
     match why {
         Invalid::Untrusted(_) => Fail::new(Exit::Security, why)
             .hint("it is forged, or this is the wrong cluster file: for a node that was replaced, use the cluster file from that time"),
@@ -154,23 +164,23 @@ fn refused(why: Invalid) -> Fail {
     }
 }
 
-/// Returns the latest cosignature of each node.
-pub(super) fn cosigners(
+/// Verifies each cosignature, and that the log continues its checkpoint. Returns each node's latest.
+pub(super) fn verify_cosignatures(
     reader: &Reader,
     all: &[Cosigned],
     trust: &Trust,
 ) -> Result<Vec<Cosigner>, Fail> {
     let mut last = BTreeMap::new();
     for cosigned in all {
-        let cosigners = cosigned.verify(trust).map_err(refused)?;
-        continues(reader, cosigned.checkpoint(), "its file `cosigned`")?;
+        let cosigners = cosigned.verify(trust).map_err(signature_failure)?;
+        check_continues(reader, cosigned.checkpoint(), "its file `cosigned`")?;
         last.extend(cosigners.into_iter().map(|cosigner| (cosigner.node, cosigner)));
     }
     Ok(last.into_values().collect())
 }
 
-fn continues(reader: &Reader, earlier: &Checkpoint, whose: &str) -> Result<(), Fail> {
-    if reader.continues(earlier).map_err(unconfirmed)? {
+fn check_continues(reader: &Reader, earlier: &Checkpoint, whose: &str) -> Result<(), Fail> {
+    if reader.continues(earlier).map_err(check_failure)? {
         return Ok(());
     }
     let size = reader.size();
@@ -186,7 +196,7 @@ fn continues(reader: &Reader, earlier: &Checkpoint, whose: &str) -> Result<(), F
             "the log was rewritten: its first {earlier_size} entries do not match the checkpoint in {whose}"
         )
     };
-    Err(broken(match earlier.signed_by(reader.key()) {
+    Err(tampered_log(match earlier.signed_by(reader.key()) {
         Ok(_) => what,
         Err(_) => format!("{what}, which the log's current key did not sign"),
     }))
@@ -216,8 +226,8 @@ impl Reference {
         }
 
         let checkpoints = if path.is_dir() {
-            let own = Reader::open(path).map_err(fail)?.checkpoint().clone();
-            let held = WitnessedLog::read_all(path).map_err(fail)?.into_iter();
+            let own = Reader::open(path).map_err(log_failure)?.checkpoint().clone();
+            let held = WitnessedLog::read_all(path).map_err(log_failure)?.into_iter();
             let held = held
                 .map(|held| HeldCheckpoint { checkpoint: held.checkpoint, forked: held.forked });
             held.chain([HeldCheckpoint { checkpoint: own, forked: false }]).collect()
@@ -246,9 +256,9 @@ impl Reference {
         for HeldCheckpoint { checkpoint, forked } in &self.checkpoints {
             let log = checkpoint.origin();
             if log == origin {
-                continues(reader, checkpoint, &path)?;
+                check_continues(reader, checkpoint, &path)?;
                 if *forked {
-                    return Err(broken(format_args!(
+                    return Err(tampered_log(format_args!(
                         "{path} contains evidence that this log signed two histories"
                     )));
                 }
@@ -272,6 +282,44 @@ impl Reference {
     }
 }
 
+#[derive(Clone, Copy)]
+enum Verdict {
+    /// The log is a coordinator's, and none of its entries is witnessed.
+    Unwitnessed,
+    Incomplete,
+    RequestedIntact,
+    Intact,
+}
+
+impl Verdict {
+    fn of(party: Party, coverage: &Coverage, witnessed: u64) -> Self {
+        if party == Party::Coordinator && witnessed == 0 {
+            Self::Unwitnessed
+        } else if !coverage.is_complete() {
+            Self::Incomplete
+        } else if coverage.gaps.is_empty() {
+            Self::Intact
+        } else {
+            Self::RequestedIntact
+        }
+    }
+
+    const fn is_verified(self) -> bool {
+        matches!(self, Self::Intact | Self::RequestedIntact)
+    }
+
+    const fn headline(self) -> &'static str {
+        match self {
+            Self::Unwitnessed => {
+                "the log is self-consistent, but no node has cosigned it: anyone could have written it"
+            }
+            Self::Incomplete => "the log is incomplete: entries were archived or removed",
+            Self::RequestedIntact => "the requested entries are intact",
+            Self::Intact => "the log is intact",
+        }
+    }
+}
+
 fn cosigned_rows(cosigners: &[Cosigner]) -> (Vec<String>, Value) {
     let at_ms = |cosigner: &Cosigner| cosigner.at_s.saturating_mul(1000);
     let row = |cosigner: &Cosigner| {
@@ -292,6 +340,8 @@ fn cosigned_rows(cosigners: &[Cosigner]) -> (Vec<String>, Value) {
 
 fn report(
     reader: &Reader,
+    verdict: Verdict,
+    witnessed: u64,
     coverage: &Coverage,
     cosigners: &[Cosigner],
     against: &[(&PathBuf, u64)],
@@ -300,24 +350,12 @@ fn report(
     let origin = reader.origin();
     let size = reader.size();
     let root = hex::encode(reader.checkpoint().root());
-    let sizes = cosigners.iter().map(|cosigner| cosigner.size);
-    let witnessed = sizes.chain(against.iter().map(|(_, size)| *size)).max().unwrap_or(0);
-    let is_authentic = origin.party() != Party::Coordinator || witnessed > 0;
-    let verified = is_authentic && coverage.is_complete();
-
-    let verdict = if !is_authentic {
-        "the log is self-consistent, but no node has cosigned it: anyone could have written it"
-    } else if !verified {
-        "the log is incomplete: entries were archived or removed"
-    } else if coverage.gaps.is_empty() {
-        "the log is intact"
-    } else {
-        "the requested entries are intact"
-    };
+    let headline = verdict.headline();
+    let verified = verdict.is_verified();
 
     let (cosigned, objects) = cosigned_rows(cosigners);
     let mut rows =
-        vec![format!("{verdict}\nlog       {origin}\nentries   {size}\nroot      {root}")];
+        vec![format!("{headline}\nlog       {origin}\nentries   {size}\nroot      {root}")];
     rows.extend(coverage.rows());
     rows.extend(cosigned);
     rows.extend(
@@ -346,8 +384,7 @@ fn report(
         "verifier_key": reader.key().verifier_key(origin), "cosigners": objects,
         "against": against.collect::<Value>(), "warnings": warnings, "unchecked": gaps.collect::<Value>(),
     });
-    let exit = if verified { Exit::Done } else { Exit::CheckFailed };
-    Reply::new(rows.join("\n"), json).exit(exit)
+    Reply::new(rows.join("\n"), json)
 }
 
 fn proof(path: &Path, trust: &Trust) -> Result<Reply, Fail> {
@@ -355,7 +392,7 @@ fn proof(path: &Path, trust: &Trust) -> Result<Reply, Fail> {
         Fail::invalid(format_args!("{}: {e}", path.display()))
             .hint("`quorate audit prove` writes one")
     })?;
-    let proven = proof.verify(trust).map_err(refused)?;
+    let proven = proof.verify(trust).map_err(signature_failure)?;
     let (cosigned, objects) = cosigned_rows(&proven.cosigners);
     let human = format!(
         "the entry is in the log\nlog       {}\n{}\nentry     {}",

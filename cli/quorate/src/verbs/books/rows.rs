@@ -37,8 +37,8 @@ pub(super) async fn run(context: &Context, args: &BooksRowsArgs) -> Result<Reply
     let is_listing = args.after.is_none() && !context.output.is_json();
 
     let mut collected = Vec::new();
-    let mut has_more = false;
-    while !has_more {
+    let mut is_json_full = false;
+    while !is_json_full {
         let mut batch = match reader.next_batch().await {
             Ok(Some(batch)) => batch,
             Ok(None) => break,
@@ -55,7 +55,7 @@ pub(super) async fn run(context: &Context, args: &BooksRowsArgs) -> Result<Reply
         batch.rows.retain(is_selected);
         if context.output.is_json() {
             collected.append(&mut batch.rows);
-            has_more = collected.len() >= JSON_ROWS;
+            is_json_full = collected.len() >= JSON_ROWS;
         } else {
             match print(&batch.rows, &cursor, &batch.cursor) {
                 Ok(()) => {}
@@ -66,7 +66,7 @@ pub(super) async fn run(context: &Context, args: &BooksRowsArgs) -> Result<Reply
         cursor = batch.cursor;
     }
 
-    Ok(Reply::new("", json!({"rows": collected, "cursor": cursor, "has_more": has_more})))
+    Ok(Reply::new("", json!({"rows": collected, "cursor": cursor, "has_more": is_json_full})))
 }
 
 /// Prints the rows of a batch. A line's cursor never skips a later line, so only the last one has

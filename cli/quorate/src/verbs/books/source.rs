@@ -48,19 +48,18 @@ impl BooksSource {
         let mut keys = keys.collect::<Result<Vec<_>, _>>()?;
         let client = context.connect("client").await?;
         let is_pinned = !keys.is_empty();
-        let policy = if is_pinned {
-            active_policy(&client).await?
-        } else {
-            confirmed_policy(&client).await?
-        };
-        if !is_pinned {
-            keys.extend(
-                policy.guardians().filter_map(|guardian| policy.guardian_key(guardian.id.as_str())),
-            );
-            if keys.is_empty() {
-                let fail = Fail::invalid("the policy has no active guardian that could sign books");
-                return Err(fail.hint("set up a watcher, or pass its key with --watcher-key"));
-            }
+        if is_pinned {
+            let policy = active_policy(&client).await?;
+            return Ok(Self { client, policy, keys, is_pinned });
+        }
+
+        let policy = confirmed_policy(&client).await?;
+        keys.extend(
+            policy.guardians().filter_map(|guardian| policy.guardian_key(guardian.id.as_str())),
+        );
+        if keys.is_empty() {
+            let fail = Fail::invalid("the policy has no active guardian that could sign books");
+            return Err(fail.hint("set up a watcher, or pass its key with --watcher-key"));
         }
         Ok(Self { client, policy, keys, is_pinned })
     }
@@ -69,7 +68,7 @@ impl BooksSource {
         self.client.read_books(&self.keys, cursor).map_err(failure)
     }
 
-    /// Adds every row of the book to a copy of `empty`, each exactly once.
+    /// Adds every row of the book to a copy of `empty`, each exactly once. A fork starts it again.
     pub(super) async fn fold<T: Clone>(
         &self,
         context: &Context,

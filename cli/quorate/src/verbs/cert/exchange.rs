@@ -11,7 +11,7 @@ use serde_json::json;
 use tonic::{Response, Status};
 
 use crate::{
-    context::Context,
+    context::{ACTIVE_VERSION, Context},
     fail::{Exit, Fail},
     output::{Reply, shell_word},
 };
@@ -28,7 +28,8 @@ pub(super) async fn fetch(context: &Context, out: &Path) -> Result<Reply, Fail> 
     let client = context.connect("operator").await?;
     let mut service = client.renewals_api();
     let requests = call(&client, service.list_renewals(RenewalsQuery {})).await?.requests;
-    let policy = String::from_utf8_lossy(&client.policy(0).await?.document).into_owned();
+    let policy =
+        String::from_utf8_lossy(&client.policy(ACTIVE_VERSION).await?.document).into_owned();
     let count = requests.len();
     RenewalFile::Requests { policy, requests }.write(out)?;
 

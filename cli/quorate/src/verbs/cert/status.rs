@@ -53,6 +53,7 @@ struct Row {
 }
 
 impl Row {
+    /// A person or client may be revoked for good, but a service needs a new certificate.
     fn needs_no_action(&self) -> bool {
         self.state == CertificateState::Good
             || (self.kind.is_some() && self.state == CertificateState::Revoked)

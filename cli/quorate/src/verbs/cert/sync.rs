@@ -29,8 +29,8 @@ enum State {
     Renewed,
 }
 
-/// One directory of this host.
-struct Member {
+/// The renewal of the certificate in one directory of this host.
+struct Renewal {
     holder: RenewingHolder,
     client: Result<Client, Fail>,
     state: Result<State, Fail>,
@@ -38,27 +38,27 @@ struct Member {
 
 pub(super) async fn run(context: &Context, args: &CertRenewArgs) -> Result<Reply, Fail> {
     let holders = args.dirs.iter().map(|dir| RenewingHolder::open(dir));
-    let mut members = connect_all(holders.collect::<Result<_, _>>()?).await;
-    for member in &mut members {
-        member.state = member.step(args.force).await;
+    let mut renewals = connect_all(holders.collect::<Result<_, _>>()?).await;
+    for renewal in &mut renewals {
+        renewal.state = renewal.step(args.force).await;
     }
 
     if let Some(seconds) = args.wait
-        && members.iter().any(Member::is_waiting)
+        && renewals.iter().any(Renewal::is_waiting)
     {
         context.output.note(
             "the requests are sent; waiting for the CA's operator to publish the certificates",
         );
         let _spinner = Progress::spinner(context.output, "waiting");
-        wait(&mut members, seconds, args.force).await;
+        wait(&mut renewals, seconds, args.force).await;
     }
 
-    let (mut lines, rows): (Vec<String>, Vec<Value>) = members.iter().map(Member::report).unzip();
-    let is_waiting = members.iter().any(Member::is_waiting);
+    let (mut lines, rows): (Vec<String>, Vec<Value>) = renewals.iter().map(Renewal::report).unzip();
+    let is_waiting = renewals.iter().any(Renewal::is_waiting);
     if is_waiting {
         lines.push("Run this command again once the CA's operator has run `quorate cert fetch`, `sign` and `publish`.".to_owned());
     }
-    let exit = match members.iter().find_map(|member| member.state.as_ref().err()) {
+    let exit = match renewals.iter().find_map(|renewal| renewal.state.as_ref().err()) {
         Some(fail) => fail.exit,
         None if is_waiting && args.wait.is_some() => Exit::Waiting,
         None => Exit::Done,
@@ -66,15 +66,15 @@ pub(super) async fn run(context: &Context, args: &CertRenewArgs) -> Result<Reply
     Ok(Reply::new(lines.join("\n"), json!({"holders": rows})).exit(exit))
 }
 
-async fn wait(members: &mut [Member], seconds: u64, force: bool) {
+async fn wait(renewals: &mut [Renewal], seconds: u64, force: bool) {
     let started = Instant::now();
-    while members.iter().any(Member::is_waiting) && started.elapsed().as_secs() < seconds {
+    while renewals.iter().any(Renewal::is_waiting) && started.elapsed().as_secs() < seconds {
         sleep(POLL_INTERVAL).await;
-        for member in members.iter_mut().filter(|member| member.is_waiting()) {
-            match member.step(force).await {
+        for renewal in renewals.iter_mut().filter(|renewal| renewal.is_waiting()) {
+            match renewal.step(force).await {
                 // The request outlasts a restart of the coordinator.
                 Err(fail) if fail.exit == Exit::Unavailable => {}
-                state => member.state = state,
+                state => renewal.state = state,
             }
         }
     }
@@ -82,22 +82,22 @@ async fn wait(members: &mut [Member], seconds: u64, force: bool) {
 
 /// Connects each holder. A coordinator's certificate is only for servers, so it shares the
 /// connection of another holder of its cluster.
-async fn connect_all(holders: Vec<RenewingHolder>) -> Vec<Member> {
-    let mut members = Vec::new();
+async fn connect_all(holders: Vec<RenewingHolder>) -> Vec<Renewal> {
+    let mut renewals = Vec::new();
     for holder in holders {
         let client = connect(&holder).await;
-        members.push(Member { holder, client, state: Ok(State::Current) });
+        renewals.push(Renewal { holder, client, state: Ok(State::Current) });
     }
 
     let clients: Vec<Client> =
-        members.iter().filter_map(|member| member.client.clone().ok()).collect();
-    for member in members.iter_mut().filter(|member| member.holder.is_coordinator()) {
-        let cluster_id = member.holder.cluster.cluster_id.as_str();
+        renewals.iter().filter_map(|renewal| renewal.client.clone().ok()).collect();
+    for renewal in renewals.iter_mut().filter(|renewal| renewal.holder.is_coordinator()) {
+        let cluster_id = renewal.holder.cluster.cluster_id.as_str();
         if let Some(shared) = clients.iter().find(|client| client.cluster_id() == cluster_id) {
-            member.client = Ok(shared.clone());
+            renewal.client = Ok(shared.clone());
         }
     }
-    members
+    renewals
 }
 
 async fn connect(holder: &RenewingHolder) -> Result<Client, Fail> {
@@ -113,15 +113,17 @@ async fn connect(holder: &RenewingHolder) -> Result<Client, Fail> {
     })
 }
 
-impl Member {
+impl Renewal {
     fn is_waiting(&self) -> bool {
         self.state == Ok(State::Requested)
     }
 
-    /// Stores a request at the coordinator, or withdraws it if it is empty.
-    async fn put(&self, client: &Client, request: String) -> Result<(), Fail> {
+    /// Stores a request at the coordinator, or withdraws it for `None`.
+    async fn put(&self, client: &Client, request: Option<String>) -> Result<(), Fail> {
+        // A coordinator's slot is the position of its pin, from 1. Any other holder has slot 0.
         let mut pins = self.holder.cluster.coordinator.pins.iter().zip(1..);
         let own = pins.find(|(pin, _)| *pin == self.holder.leaf.pin.as_bytes());
+        let request = request.unwrap_or_default();
         let slot = RenewalSlot { slot: own.map_or(0, |(_, slot)| slot), request };
         let mut service = client.renewals_api();
         call(client, service.put_renewal(slot)).await.map(drop)
@@ -136,7 +138,7 @@ impl Member {
         let published = call(client, service.get_certificate(query)).await?;
         if self.holder.install(&published.certificate, &published.crl)? {
             // The CA recognises a request that it has signed, so one that stays does no harm.
-            let _harmless = self.put(client, String::new()).await;
+            let _harmless = self.put(client, None).await;
             return Ok(State::Renewed);
         }
 
@@ -144,7 +146,7 @@ impl Member {
             return Ok(State::Current);
         }
         if !self.is_waiting() {
-            self.put(client, self.holder.sign_request()?).await?;
+            self.put(client, Some(self.holder.sign_request()?)).await?;
         }
         Ok(State::Requested)
     }

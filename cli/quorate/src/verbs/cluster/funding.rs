@@ -74,10 +74,11 @@ pub(crate) async fn check_funding(
         let reports = &assessment.reports;
         let confirming = reports.iter().filter(|report| report.policy_hash == hash).count();
 
-        let lacks_policy = confirming < threshold && reports.len() >= threshold;
+        // Enough nodes answer, but too few of them have this policy in force.
+        let has_other_policy = confirming < threshold && reports.len() >= threshold;
         let lacks_backup =
             assessment.findings.iter().any(|finding| finding.check.reason == "backup_missing");
-        if (lacks_policy || lacks_backup) && started.elapsed() < SETTLE_TIMEOUT {
+        if (has_other_policy || lacks_backup) && started.elapsed() < SETTLE_TIMEOUT {
             tokio::time::sleep(RETRY_INTERVAL).await;
             continue;
         }
@@ -85,7 +86,7 @@ pub(crate) async fn check_funding(
         if confirming >= threshold {
             return FundingCheck::new(context, client, &assessment);
         }
-        if lacks_policy {
+        if has_other_policy {
             let message = "the coordinator sent a policy that the nodes do not have in force";
             return Err(Fail::new(Exit::Unavailable, message).hint(
                 "repeat the command, because the policy may just have changed; if this persists, suspect the coordinator",

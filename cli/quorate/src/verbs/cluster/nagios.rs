@@ -141,32 +141,34 @@ fn evaluate(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
     }
 
     let connected = info.nodes.iter().filter(|node| node.connected).count();
-    Findings {
-        problems,
-        metrics: vec![("connected", number(connected)), ("spare", spare)],
-        ..Findings::default()
-    }
+    let connected = i64::try_from(connected).unwrap_or(i64::MAX);
+    let metrics = vec![("connected", connected), ("spare", spare)];
+    Findings { problems, metrics, ..Findings::default() }
 }
 
-fn number(count: usize) -> i64 {
-    i64::try_from(count).unwrap_or(i64::MAX)
-}
-
-fn reply(findings: Findings) -> Reply {
-    let Findings { mut problems, metrics, waiting, assessment } = findings;
-    let unfit = Vec::from_iter(assessment.iter().flat_map(fitness::failures));
-    let mut others = Vec::new();
-    for finding in &unfit {
-        let message = finding.check.message.clone();
-        if finding.is_alarm {
-            problems.push((Level::Warning, message));
-        } else if finding.verdict == Verdict::Unknown {
-            problems.push((Level::Unknown, message));
-        } else {
-            others.push(message);
+impl Findings {
+    /// Adds the assessment's alarms and unknowns to the problems, and sorts those, worst first.
+    /// Returns the messages of its other failures, which do not raise the level.
+    fn rank(&mut self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for finding in self.assessment.iter().flat_map(fitness::failures) {
+            let message = finding.check.message.clone();
+            if finding.is_alarm {
+                self.problems.push((Level::Warning, message));
+            } else if finding.verdict == Verdict::Unknown {
+                self.problems.push((Level::Unknown, message));
+            } else {
+                notes.push(message);
+            }
         }
+        self.problems.sort_by_key(|(level, _)| *level);
+        notes
     }
-    problems.sort_by_key(|(level, _)| *level);
+}
+
+fn reply(mut findings: Findings) -> Reply {
+    let funds_notes = findings.rank();
+    let Findings { problems, metrics, waiting, assessment } = findings;
     let level = problems.first().map_or(Level::Ok, |(level, _)| *level);
     let (word, exit) = level.label_and_exit();
 
@@ -180,7 +182,7 @@ fn reply(findings: Findings) -> Reply {
         (Some(first), more) => format!("QUORATE {word} - {first} (and {more} more)"),
     };
 
-    if let Some(worst) = unfit.first() {
+    if let Some(worst) = assessment.iter().flat_map(fitness::failures).next() {
         human.push_str(&format!("; funds {}", fitness::label(worst.verdict)));
     }
 
@@ -198,7 +200,7 @@ fn reply(findings: Findings) -> Reply {
     }
 
     human.extend(lines.map(|line| format!("\n{line}")));
-    human.extend(others.iter().map(|message| format!("\nfunds: {}", plain(message))));
+    human.extend(funds_notes.iter().map(|message| format!("\nfunds: {}", plain(message))));
     if let Some(waiting) = &waiting {
         let changes = waiting.list.changes.iter().take(MAX_IN_STATUS).map(waiting::sentence);
         let lines = changes.chain(waiting.gaps(MAX_IN_STATUS));

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use quorate_policy::{document::CURRENT_SCHEMA, evaluate::MAX_SKEW_MS};
 use quorate_proto::{
     states::{KeyStatus, OperationState, PairSetupState, Stateful as _},
-    v1::{ClusterInfo, KeyInfo, NodeInfo, NodeStatus, OrderStatus},
+    v1::{ClusterInfo, KeyInfo, NodeInfo, NodeStatus, OrderStatus, PairState},
     versions::SOFTWARE,
 };
 use serde_json::json;
@@ -51,10 +51,6 @@ struct UpgradePlan {
     pauses: Vec<String>,
 }
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The coordinator is unreachable or refuses the request.
 pub(super) async fn check(context: &Context) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
     let snapshot = ClusterSnapshot {
@@ -116,7 +112,7 @@ fn plan_upgrade(snapshot: &ClusterSnapshot) -> UpgradePlan {
     if let Some(problem) = versions::of_coordinator(&snapshot.info) {
         plan.obstacles.push(format!("the coordinator {problem}"));
     }
-    plan.obstacles.extend(nodes.iter().flat_map(node_problems));
+    plan.obstacles.extend(nodes.iter().flat_map(node_obstacles));
     if plan.left.is_empty()
         && let Some(schema) = snapshot.schema
         && schema < CURRENT_SCHEMA
@@ -129,15 +125,14 @@ fn plan_upgrade(snapshot: &ClusterSnapshot) -> UpgradePlan {
         return plan;
     }
 
-    let spare = |node: &&&NodeInfo| blockers_without(snapshot, node).is_empty();
-    match (coordinator, old.iter().find(spare), old.first()) {
-        (Some(coordinator), ..) => plan.next = Some(coordinator),
-        (None, Some(node), _) => {
-            plan.next = Some(host(node));
-            plan.pauses = paused_without(snapshot, node);
-        }
-        (None, None, Some(first)) => plan.obstacles = blockers_without(snapshot, first),
-        (None, None, None) => {}
+    let can_stop = |node: &&&NodeInfo| obstacles_to_stopping(snapshot, node).is_empty();
+    if coordinator.is_some() {
+        plan.next = coordinator;
+    } else if let Some(node) = old.iter().find(can_stop) {
+        plan.next = Some(host(node));
+        plan.pauses = paused_without(snapshot, node);
+    } else if let Some(first) = old.first() {
+        plan.obstacles = obstacles_to_stopping(snapshot, first);
     }
     plan
 }
@@ -171,8 +166,8 @@ fn operations_in_progress(snapshot: &ClusterSnapshot) -> Vec<String> {
     orders.chain(keys).collect()
 }
 
-/// Lists a node's problems that an upgrade or a restart would make worse.
-fn node_problems(node: &NodeInfo) -> Vec<String> {
+/// Lists the obstacles at one node: faults that an upgrade or a restart would make worse.
+fn node_obstacles(node: &NodeInfo) -> Vec<String> {
     let status = match &node.status {
         Some(status) if node.connected => status,
         _ => return Vec::new(),
@@ -210,6 +205,11 @@ fn is_ready(info: &ClusterInfo, node: &NodeInfo) -> bool {
         && node.status.as_ref().is_some_and(up)
 }
 
+fn is_unusable(pair: &PairState) -> bool {
+    use PairSetupState::{Poisoned, Rekeying, Stopped};
+    matches!(pair.state(), Some(Poisoned | Stopped | Rekeying))
+}
+
 /// Counts the holders of a key that can sign together while one node is stopped. Of two nodes with
 /// an unusable pair setup, only one counts.
 fn signers_without(snapshot: &ClusterSnapshot, key: &KeyInfo, stopped: u32) -> u32 {
@@ -221,18 +221,7 @@ fn signers_without(snapshot: &ClusterSnapshot, key: &KeyInfo, stopped: u32) -> u
     if key.scheme.starts_with("ecdsa") {
         for node in &nodes {
             let mut pairs = node.status.iter().flat_map(|status| &status.pairs);
-            let has_broken_pair = pairs.any(|pair| {
-                able.contains(&pair.peer)
-                    && matches!(
-                        pair.state(),
-                        Some(
-                            PairSetupState::Poisoned
-                                | PairSetupState::Stopped
-                                | PairSetupState::Rekeying
-                        )
-                    )
-            });
-            if has_broken_pair {
+            if pairs.any(|pair| able.contains(&pair.peer) && is_unusable(pair)) {
                 able.remove(&node.index);
             }
         }
@@ -260,7 +249,7 @@ fn needs_all(key: &KeyInfo) -> bool {
 }
 
 /// Describes the keys that block a node's upgrade because other holders are unavailable.
-fn blockers_without(snapshot: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
+fn obstacles_to_stopping(snapshot: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
     let stuck = dependent_keys(snapshot, node).filter(|key| !needs_all(key));
     stuck
         .map(|key| {
@@ -282,7 +271,7 @@ fn paused_without(snapshot: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use quorate_proto::{
-        v1::{ClockState, KeyHolder, PairState},
+        v1::{ClockState, KeyHolder},
         versions::Versions,
     };
 

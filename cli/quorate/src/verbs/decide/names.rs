@@ -16,6 +16,8 @@ use quorate_policy::{
 };
 use quorate_proto::keys::DerivationPath;
 
+use crate::context::ACTIVE_VERSION;
+
 /// The names for one request.
 #[derive(Debug, Default)]
 pub(in crate::verbs) struct Names {
@@ -33,7 +35,7 @@ pub(in crate::verbs) async fn confirmed_policy(
     if review.readings()?.agreeing() < usize::from(client.cluster().threshold) {
         return None;
     }
-    let text = client.policy(0).await.ok()?.document;
+    let text = client.policy(ACTIVE_VERSION).await.ok()?.document;
     if PolicyHash::of(&text).as_bytes() != review.policy() {
         return None;
     }

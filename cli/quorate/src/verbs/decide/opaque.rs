@@ -91,26 +91,28 @@ pub(super) fn check(
     let algorithm = ssh.as_ref().map_or(HashAlg::Sha256, |data| data.algorithm);
     let hash = hash_file(path, algorithm)?;
     let file = path.display();
-    // A file that holds the data of an SSH signature must not pass for that signature's file.
-    let outcome = match ssh {
-        Some(data) if data.file_hash == hash && data.namespace == namespace => {
-            Ok(format!("an SSH signature of {file}"))
-        }
-        Some(data) if data.file_hash == hash => {
-            Err(format!("the request signs {file}, but not in the namespace {namespace}"))
-        }
-        None if algorithm.digest(message) == hash => Ok(format!("exactly the bytes of {file}")),
-        _ => Err(format!(
-            "the request differs from {file}, which has {algorithm} {}",
-            hex::encode(hash)
-        )),
-    };
-
-    let signed = outcome.map_err(|difference| {
-        Fail::new(Exit::CheckFailed, difference).hint(
+    let mismatch = |message: String| {
+        Fail::new(Exit::CheckFailed, message).hint(
             "nothing was signed; unless your file or --namespace is wrong, use `quorate reject`",
         )
-    })?;
+    };
+
+    // A file that holds the data of an SSH signature must not pass for that signature's file.
+    let signed = match ssh {
+        Some(data) if data.file_hash == hash && data.namespace == namespace => {
+            format!("an SSH signature of {file}")
+        }
+        Some(data) if data.file_hash == hash => {
+            let message = format!("the request signs {file}, but not in the namespace {namespace}");
+            return Err(mismatch(message));
+        }
+        None if algorithm.digest(message) == hash => format!("exactly the bytes of {file}"),
+        _ => {
+            let hash = hex::encode(hash);
+            let message = format!("the request differs from {file}, which has {algorithm} {hash}");
+            return Err(mismatch(message));
+        }
+    };
     output.must_see(&format!("Compared on this machine: the request is for {signed}."));
     Ok(())
 }

@@ -16,7 +16,6 @@ use crate::{
     output::Reply,
 };
 
-/// Runs the subcommand.
 pub(crate) fn run(args: &ManualArgs) -> Result<Reply, Fail> {
     fs::create_dir_all(&args.out).map_err(|e| Fail::write(&args.out, &e))?;
     let mut tree = command();

@@ -1,4 +1,6 @@
 //! Formats the age of a key's shares and their next refresh.
+//!
+//! In a [`KeyInfo`], a time of 0 means that it is not set.
 
 use quorate_policy::time::format_utc;
 use quorate_proto::{

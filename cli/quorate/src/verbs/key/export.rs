@@ -3,7 +3,7 @@
 
 use quorate_client::ceremony;
 use quorate_core::identity::IdentityKey;
-use quorate_node_cli::{backup::recovery, config::ConfigFile};
+use quorate_node_cli::{backup::recovery, commands, config::ConfigFile};
 use quorate_policy::governance::KeyOperation;
 use quorate_recover::export::{EncryptedExport, ExportFile, export_of};
 use quorate_signer_node::export::consent_file;
@@ -18,7 +18,7 @@ use crate::{
     fail::{Exit, Fail},
     output::Reply,
     people, terminal,
-    verbs::{backup, order},
+    verbs::order,
 };
 
 /// The warning shown to everyone involved.
@@ -26,7 +26,7 @@ const WARNING: &str = "WARNING: this puts the whole key in one place. Anyone who
 
 /// Drafts the order, has it signed and sends it.
 pub(super) async fn begin(context: &Context, args: &KeyExportArgs) -> Result<Reply, Fail> {
-    let recipient = backup::recipient(&args.to)?;
+    let recipient = commands::backup::recipient(&args.to)?;
     let client = context.connect("operator").await?;
     let key = client.key(&args.key).await?;
     context.output.must_see(WARNING);

@@ -66,9 +66,10 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
 
     let NewKeyFunding { is_fit, chains } = check_new_key(context, &client, &info, &key).await;
     let refusal = chains.as_ref().err().map(withheld);
-    let lines =
-        if chains.is_ok() { address_lines(&known) } else { withheld_line(refusal.as_deref()) };
-    let addresses = if chains.is_ok() { address_objects(&known) } else { json!([]) };
+    let (lines, addresses) = match &refusal {
+        None => (address_lines(&known), address_objects(&known)),
+        Some(cause) => (withheld_line(Some(cause.as_str())), json!([])),
+    };
     let chain_code = chains.is_ok().then(|| hex::encode(key.chain_code()));
 
     let next = if refreshed {

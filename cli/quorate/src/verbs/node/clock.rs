@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use crate::output::printable;
 
 /// Describes a service's clock fault, with its start and latest end.
-#[must_use]
 pub(crate) fn describe(clock: &ClockState) -> String {
     let mut text = printable(&clock.fault);
     if clock.since_ms > 0 {
@@ -20,7 +19,6 @@ pub(crate) fn describe(clock: &ClockState) -> String {
 }
 
 /// The clock fault as JSON.
-#[must_use]
 pub(crate) fn object(clock: Option<&ClockState>) -> Value {
     clock.map_or(Value::Null, |clock| {
         json!({"fault": clock.fault, "since_ms": clock.since_ms, "until_ms": clock.until_ms})

@@ -26,8 +26,7 @@ pub(super) async fn order_despite_suspension(
     args: &NodeRecordArgs,
 ) -> Result<Reply, Fail> {
     for record in &gather(args)?.records {
-        let record =
-            GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
+        let record = governance_record(record)?;
         let signers: Vec<&str> =
             record.statements().iter().map(|statement| statement.person()).collect();
         let kind = record.kind().first_line();
@@ -40,9 +39,8 @@ pub(super) async fn order_despite_suspension(
 }
 
 pub(super) async fn accept(context: &Context, args: &NodeRecordArgs) -> Result<Reply, Fail> {
-    let records = gather(args)?;
-    for name in names(&records)? {
-        context.output.must_see(&name);
+    for record in governance_records(&gather(args)?)? {
+        context.output.must_see(&format!("{} {}", record.kind().first_line(), record.id()));
     }
     context.output.must_see("This node will apply these records as if it had verified them itself. Compare them with those of another node, and have the `loosen` quorum confirm the hash of each policy version.");
     terminal::confirm(args.yes, "accept")?;
@@ -64,20 +62,20 @@ fn gather(args: &NodeRecordArgs) -> Result<Records, Fail> {
     })
 }
 
-/// Lists the kind and id of each record, for operators to compare.
-fn names(records: &Records) -> Result<Vec<String>, Fail> {
-    let names = records.records.iter().map(|record| {
-        let record =
-            GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
-        Ok(format!("{} {}", record.kind().first_line(), record.id()))
-    });
-    names.collect()
+fn governance_records(records: &Records) -> Result<Vec<GovernanceRecord>, Fail> {
+    records.records.iter().map(governance_record).collect()
 }
 
-async fn deliver(context: &Context, args: &NodeRecordArgs, ending: &str) -> Result<Reply, Fail> {
+fn governance_record(record: &v1::Record) -> Result<GovernanceRecord, Fail> {
+    GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))
+}
+
+/// The `suffix` of the file's name tells the node how to check the records.
+async fn deliver(context: &Context, args: &NodeRecordArgs, suffix: &str) -> Result<Reply, Fail> {
     let records = gather(args)?;
-    names(&records)?;
-    let answers = deliver_records(context, &args.config, ending, &records).await?;
+    // Nothing is delivered if one record is malformed.
+    governance_records(&records)?;
+    let answers = deliver_records(context, &args.config, suffix, &records).await?;
     let lines: Vec<&str> = answers.iter().map(|answer| answer.line.as_str()).collect();
     let outcomes: Vec<&str> = answers.iter().map(|answer| answer.outcome.as_str()).collect();
     let reply = Reply::new(lines.join("\n"), json!({"records": lines, "outcomes": outcomes}));

@@ -75,6 +75,7 @@ pub(super) async fn run(context: &Context, args: &NodeReplaceArgs) -> Result<Rep
     let mut members = held.clone();
     members.remove(&args.old);
     members.insert(args.new);
+    // A threshold of 0 keeps the present one.
     let change = Change { members, threshold: 0, dealers, fresh_pairs: true };
     let plan = ceremony::draft(&cluster, keys, &change)?;
     let reply = order::place(context, &client, &KeyOperation::Reshare(plan), &args.order).await?;

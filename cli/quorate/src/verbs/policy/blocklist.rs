@@ -1,4 +1,5 @@
-//! `quorate policy blocklist`. A block list consists of all active restrictions that carry its name.
+//! `quorate policy blocklist`. A block list consists of all active restrictions that carry its name:
+//! its *parts*.
 
 mod file;
 mod report;
@@ -36,7 +37,7 @@ pub(in crate::verbs) async fn run(
             let Some(name) = &args.name else {
                 return Ok(list(&all));
             };
-            let addresses = addresses(&known(&all, name)?);
+            let addresses = addresses(&existing_parts(&all, name)?);
             let lines: Vec<String> = addresses.iter().map(Address::to_string).collect();
             let json = json!({"name": name.as_str(), "addresses": lines});
             Ok(Reply::new(lines.join("\n"), json))
@@ -44,7 +45,8 @@ pub(in crate::verbs) async fn run(
         BlocklistCommand::Remove(args) => {
             let session = PolicySession::open(context).await?;
             let all = session.client.restrictions().await?;
-            tighten::lift(&session, &known(&all, &args.name)?, &BTreeSet::new(), &args.draft)
+            let parts = existing_parts(&all, &args.name)?;
+            tighten::lift(&session, &parts, &BTreeSet::new(), &args.draft)
         }
     }
 }
@@ -55,7 +57,8 @@ fn parts<'a>(all: &'a [Listed], name: &RuleId) -> Vec<&'a Listed> {
     all.iter().filter(is_part).collect()
 }
 
-fn known<'a>(all: &'a [Listed], name: &RuleId) -> Result<Vec<&'a Listed>, Fail> {
+/// Like [`parts`], but fails if there are none.
+fn existing_parts<'a>(all: &'a [Listed], name: &RuleId) -> Result<Vec<&'a Listed>, Fail> {
     let parts = parts(all, name);
     if parts.is_empty() {
         return Err(Fail::invalid(format_args!("no block list {name} is in force"))
@@ -97,7 +100,7 @@ fn list(all: &[Listed]) -> Reply {
 async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     let found = file::read(&args.file, args.column.as_deref(), args.comments.as_deref())?;
     report::check(&args.file, &found, args.skip_invalid)?;
-    let session = PolicySession::for_order(context, &args.order).await?;
+    let session = PolicySession::for_restriction(context, &args.order).await?;
     let all = session.client.restrictions().await?;
 
     // Consider only this signer's entries: another signer's may be lifted independently.
@@ -110,18 +113,18 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     let listed = addresses(&before);
 
     let new: Vec<Address> = found.addresses.difference(&listed).copied().collect();
-    let texts =
-        new.chunks(MAX_ADDRESSES).map(|part| session.write(&args.order, &measure(args, part)));
-    let mut texts: Vec<RestrictionDocument> = texts.collect::<Result<_, _>>()?;
-    if !texts.is_empty() {
+    let drafts =
+        new.chunks(MAX_ADDRESSES).map(|part| session.draft(&args.order, &measure(args, part)));
+    let mut drafts: Vec<RestrictionDocument> = drafts.collect::<Result<_, _>>()?;
+    if !drafts.is_empty() {
         // If the files are only written, their signer is not known yet.
-        check_quota(if signer.is_some() { &own } else { &[] }, &texts)?;
+        check_quota(if signer.is_some() { &own } else { &[] }, &drafts)?;
     }
     // Re-sign existing parts: a node that missed one, which too few nodes accepted, needs a fresh
     // consent.
-    texts.extend(before.into_iter().map(RestrictionDocument::again));
+    drafts.extend(before.into_iter().map(RestrictionDocument::resubmission));
 
-    let reply = session.order(context, &args.order, &texts).await?;
+    let reply = session.sign_and_submit(context, &args.order, &drafts).await?;
     let name = &args.name;
     let total = found.addresses.len();
     let stay = listed.difference(&found.addresses).count();
@@ -150,8 +153,9 @@ fn measure(args: &ImportArgs, addresses: &[Address]) -> String {
 }
 
 /// Checks the signer's restriction quota first, so that a list is never partly imported.
-fn check_quota(own: &[Listed], texts: &[RestrictionDocument]) -> Result<(), Fail> {
-    let new = texts.iter().map(|text| RestrictionStorage::of(&text.restriction, text.bytes.len()));
+fn check_quota(own: &[Listed], drafts: &[RestrictionDocument]) -> Result<(), Fail> {
+    let new =
+        drafts.iter().map(|draft| RestrictionStorage::of(&draft.restriction, draft.bytes.len()));
     let taken = own
         .iter()
         .map(|listed| listed.takes)

@@ -57,15 +57,15 @@ pub(super) fn of(
     let cancelled = |change: &WaitingItem| {
         let summary = printable(&change.summary);
         let id = short_id(change);
-        let waits =
+        let delayed =
             || format!("{summary}, which would take effect at {}", format_utc(change.effective_ms));
         match (change.kind.as_str(), is_collecting(change)) {
             ("policy" | "addition", true) => {
                 Some(format!("proposal {id} ({summary}), unless it is completed first"))
             }
-            ("policy", false) if change.version > 1 => Some(format!("the pending {}", waits())),
+            ("policy", false) if change.version > 1 => Some(format!("the pending {}", delayed())),
             ("addition", false) if is_vetoed(change) => {
-                Some(format!("the waiting addition {id} of {}", waits()))
+                Some(format!("the waiting addition {id} of {}", delayed()))
             }
             _ => None,
         }

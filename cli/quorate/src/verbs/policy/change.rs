@@ -59,6 +59,7 @@ impl Change {
     /// Reads the file of `--draft`, or drafts the successor of `--previous` or of the active
     /// policy, or else the first policy.
     async fn open(context: &Context, args: &ChangeArgs) -> Result<Self, Fail> {
+        // A proposal needs a signer, so fail early without one.
         if args.draft.is_none() {
             args.signer.person()?;
         }

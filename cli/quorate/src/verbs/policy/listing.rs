@@ -1,23 +1,29 @@
 //! `quorate wallet list` and `quorate approver list`: parts of the active policy, as tables.
 
 use quorate_policy::document::children::children_of;
-use quorate_proto::keys::DerivationPath;
+use quorate_proto::{keys::DerivationPath, v1::KeyInfo};
 use serde_json::json;
 
 use super::wallet_keys::key_list;
 use crate::{
     context::Context,
     fail::{Exit, Fail},
-    output::{Reply, aligned},
+    output::{NO_NUMBERS, Reply, aligned},
     verbs::{
         cluster::{
             fitness,
-            funding::{check_funding, withheld},
+            funding::{FundingCheck, check_funding, withheld},
         },
         key::WalletKey,
         transfer::{active_policy, active_policy_and_hash},
     },
 };
+
+/// What is needed to derive addresses that the nodes confirm.
+struct AddressSource {
+    keys: Vec<KeyInfo>,
+    funding: FundingCheck,
+}
 
 fn texts(items: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
     items.into_iter().map(|item| item.to_string()).collect()
@@ -26,15 +32,18 @@ fn texts(items: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
 pub(in crate::verbs) async fn wallets(context: &Context) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let (policy, hash) = active_policy_and_hash(&client).await?;
-    let listed = key_list(context).await;
-    let funding = if listed.is_some() {
-        Some(check_funding(context, &client, Some(hash)).await?)
-    } else {
-        context.output.note("addresses need an approver's or operator's certificate");
-        None
+    let source = match key_list(context).await {
+        Some(keys) => {
+            let funding = check_funding(context, &client, Some(hash)).await?;
+            Some(AddressSource { keys, funding })
+        }
+        None => {
+            context.output.note("addresses need an approver's or operator's certificate");
+            None
+        }
     };
-    let is_fit = match &funding {
-        Some(funding) => funding.is_fit,
+    let is_fit = match &source {
+        Some(source) => source.funding.is_fit,
         None => fitness::is_fit(&fitness::assess(context, &client).await),
     };
 
@@ -48,17 +57,17 @@ pub(in crate::verbs) async fn wallets(context: &Context) -> Result<Reply, Fail> 
         let children = children_of(&policy, id).map(|range| range.to_string());
 
         let mut address = None;
-        let mut confirmed = None;
-        if let (Some(funding), Some(listed)) = (&funding, &listed) {
-            match WalletKey::find(funding, listed, wallet) {
+        if let Some(AddressSource { keys, funding }) = &source {
+            match WalletKey::find(funding, keys, wallet) {
                 Ok(key) => address = Some(key.main_address),
                 Err(fail) => {
                     context.output.must_see(&format!("no address for {id}: {}", withheld(&fail)));
                     exit = fail.exit;
                 }
             }
-            confirmed = Some(address.is_some());
         }
+        // Null if the nodes could not be asked.
+        let confirmed = source.is_some().then_some(address.is_some());
 
         let short_id = format!("{key_id:.16}");
         table.push(texts([
@@ -78,7 +87,7 @@ pub(in crate::verbs) async fn wallets(context: &Context) -> Result<Reply, Fail> 
     let human = if wallets.is_empty() {
         "the active policy has no wallet; `quorate wallet add` proposes one".to_owned()
     } else {
-        aligned(&table, 0..0)
+        aligned(&table, NO_NUMBERS)
     };
     let json = json!({"version": policy.version(), "wallets": wallets, "fit_for_funds": is_fit});
     Ok(Reply::new(human, json).exit(exit))
@@ -104,5 +113,6 @@ pub(in crate::verbs) async fn approvers(context: &Context) -> Result<Reply, Fail
     for machine in policy.machines().values() {
         add(machine.id.as_str(), "machine", texts(&machine.groups), Vec::new());
     }
-    Ok(Reply::new(aligned(&table, 0..0), json!({"version": policy.version(), "holders": holders})))
+    let json = json!({"version": policy.version(), "holders": holders});
+    Ok(Reply::new(aligned(&table, NO_NUMBERS), json))
 }

@@ -1,4 +1,6 @@
 //! Writes, signs and submits restrictions.
+//!
+//! A restriction's *measure* is what it imposes: a deny rule, a limit, a delay or a block list.
 
 use std::path::{Path, PathBuf};
 
@@ -33,8 +35,7 @@ pub(super) struct RestrictionDocument {
 }
 
 impl RestrictionDocument {
-    /// An active restriction, for resubmission.
-    pub(super) fn again(listed: &Listed) -> Self {
+    pub(super) fn resubmission(listed: &Listed) -> Self {
         Self {
             bytes: listed.document.clone(),
             restriction: listed.restriction.clone(),
@@ -68,7 +69,10 @@ impl PolicySession {
     /// Opens a session for a new restriction. With `--out` it also works if the coordinator is
     /// unavailable: a restriction refers only to the policy's id, which is the same in every
     /// version.
-    pub(super) async fn for_order(context: &Context, order: &OrderArgs) -> Result<Self, Fail> {
+    pub(super) async fn for_restriction(
+        context: &Context,
+        order: &OrderArgs,
+    ) -> Result<Self, Fail> {
         if order.out.is_none() || matches!(context.source, Source::File(_)) {
             return Self::open(context).await;
         }
@@ -94,7 +98,7 @@ impl PolicySession {
     }
 
     /// Builds the restriction for a measure, which is given as TOML.
-    pub(super) fn write(
+    pub(super) fn draft(
         &self,
         order: &OrderArgs,
         measure: &str,
@@ -127,37 +131,37 @@ impl PolicySession {
     }
 
     /// Signs restrictions and submits them in turn, or writes them to files.
-    pub(super) async fn order(
+    pub(super) async fn sign_and_submit(
         &self,
         context: &Context,
         order: &OrderArgs,
-        texts: &[RestrictionDocument],
+        drafts: &[RestrictionDocument],
     ) -> Result<Reply, Fail> {
         let signer = match (&order.guardian, &order.key) {
             (Some(name), Some(key)) => Some((name, StatementKey::open(context, key)?)),
             _ => None,
         };
-        let sign = |text: &RestrictionDocument| {
+        let sign = |draft: &RestrictionDocument| {
             let Some((name, key)) = &signer else {
                 return Ok(None);
             };
             let cluster = self.client.cluster_id();
             let common = people::common(cluster, name.as_str(), order.credential.as_str())?;
-            let consent = Statement::Policy(text.restriction.consent(common));
+            let consent = Statement::Policy(draft.restriction.consent(common));
             key.sign(context, &consent).map(Some)
         };
 
         if let Some(out) = &order.out {
-            return write_files(out, texts, sign);
+            return write_files(out, drafts, sign);
         }
 
         let mut submitted = Submissions::default();
         let mut failure = None;
-        for text in texts {
-            let signed = sign(text)?.ok_or_else(|| {
+        for draft in drafts {
+            let signed = sign(draft)?.ok_or_else(|| {
                 Fail::new(Exit::Usage, "pass --person and --signing-key, or --out")
             })?;
-            if let Err(fail) = submitted.add(&self.client, text, &[signed]).await {
+            if let Err(fail) = submitted.add(&self.client, draft, &[signed]).await {
                 // The nodes that are connected must get every part, even if too many are not.
                 let may_continue = fail.exit == Exit::Unavailable;
                 failure = failure.or(Some(fail));
@@ -177,7 +181,7 @@ impl PolicySession {
             (0, _) | (_, Exit::Conflict) => fail,
             (done, _) => fail.hint(format_args!(
                 "{done} of {} parts are in force; the same command submits the rest",
-                texts.len()
+                drafts.len()
             )),
         })
     }
@@ -194,11 +198,11 @@ impl Submissions {
     pub(super) async fn add(
         &mut self,
         client: &Client,
-        text: &RestrictionDocument,
+        draft: &RestrictionDocument,
         statements: &[SignedStatement],
     ) -> Result<(), Fail> {
-        let added = client.restrict(&text.bytes, statements).await?;
-        let Restriction { record, measure, .. } = &text.restriction;
+        let added = client.restrict(&draft.bytes, statements).await?;
+        let Restriction { record, measure, .. } = &draft.restriction;
         let lines = node_lines(&added.nodes);
         let nodes = node_objects(&added.nodes);
         self.human.push_str(&format!("in force {measure}\nrecord   {record}\n{lines}"));
@@ -224,24 +228,24 @@ impl Submissions {
 /// Writes the first restriction to `out`, the second to `out` with `-2` after its stem, and so on.
 fn write_files(
     out: &Path,
-    texts: &[RestrictionDocument],
+    drafts: &[RestrictionDocument],
     sign: impl Fn(&RestrictionDocument) -> Result<Option<SignedStatement>, Fail>,
 ) -> Result<Reply, Fail> {
     // A block list must not be partly written.
     let _whole = interrupt::defer()?;
     let mut human = String::new();
     let mut objects = Vec::new();
-    for (number, text) in (1_usize..).zip(texts) {
+    for (number, draft) in (1_usize..).zip(drafts) {
         let mut path = PathBuf::from(out);
         if number > 1 {
             let mut name = out.file_stem().unwrap_or_default().to_owned();
             name.push(format!("-{number}.toml"));
             path.set_file_name(name);
         }
-        disk::write_new(&path, &text.bytes)?;
+        disk::write_new(&path, &draft.bytes)?;
 
-        let Restriction { record, measure, .. } = &text.restriction;
-        let state = if text.is_resubmission {
+        let Restriction { record, measure, .. } = &draft.restriction;
+        let state = if draft.is_resubmission {
             "it is in force; only if a node lacks it"
         } else {
             "it is not in force yet; next"
@@ -252,7 +256,7 @@ fn write_files(
 
         let document = shell_word(&path);
         let mut next = format!("quorate policy sign {document} --person …");
-        if let (Some(signed), Value::Object(fields)) = (sign(text)?, &mut object) {
+        if let (Some(signed), Value::Object(fields)) = (sign(draft)?, &mut object) {
             let statement = path.with_extension(format!("{}.statement", signed.person()));
             people::write_statement(&statement, &signed)?;
             fields.insert("statement".to_owned(), statement.to_string_lossy().into());
@@ -274,7 +278,7 @@ pub(super) fn quoted(text: &str) -> String {
 }
 
 /// Describes a restriction's measure, signer and reason on one line.
-pub(super) fn words(listed: &Listed) -> String {
+pub(super) fn describe(listed: &Listed) -> String {
     format!("{}; {}", listed.restriction.measure, origin(listed))
 }
 

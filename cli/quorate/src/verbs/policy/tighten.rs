@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{
     PolicyFile,
-    restriction::{PolicySession, origin, words},
+    restriction::{PolicySession, describe, origin},
 };
 use crate::{
     args::{
@@ -36,14 +36,14 @@ pub(in crate::verbs) async fn run(
 ) -> Result<Reply, Fail> {
     let (order, measure) = match command {
         TightenCommand::Limit(WithState { args, .. }) => {
-            let session = PolicySession::for_order(context, &args.order).await?;
+            let session = PolicySession::for_restriction(context, &args.order).await?;
             let measure = limit(args, resolve_max(context, args, &session.policy.document)?);
             return session
-                .order(context, &args.order, &[session.write(&args.order, &measure)?])
+                .sign_and_submit(context, &args.order, &[session.draft(&args.order, &measure)?])
                 .await;
         }
         TightenCommand::Delay(WithState { args, .. }) => {
-            let wallets = key("wallet", &args.wallet).unwrap_or_default();
+            let wallets = toml_list("wallet", &args.wallet).unwrap_or_default();
             (&args.order, format!("delay = \"{}\"\n{wallets}\n", args.delay))
         }
         TightenCommand::Deny(WithState { args, .. }) => (&args.order, deny(args)),
@@ -57,13 +57,13 @@ pub(in crate::verbs) async fn run(
         }
     };
 
-    let session = PolicySession::for_order(context, order).await?;
-    session.order(context, order, &[session.write(order, &measure)?]).await
+    let session = PolicySession::for_restriction(context, order).await?;
+    session.sign_and_submit(context, order, &[session.draft(order, &measure)?]).await
 }
 
 /// Formats `name = ["a", "b"]`, or `None` for an empty list. No name, address, asset or kind needs
 /// escaping.
-fn key<T: ToString>(name: &str, all: &[T]) -> Option<String> {
+fn toml_list<T: ToString>(name: &str, all: &[T]) -> Option<String> {
     if all.is_empty() {
         return None;
     }
@@ -109,17 +109,17 @@ fn limit(args: &LimitArgs, max: Option<(Asset, Amount)>) -> String {
         max.map(|(_, max)| format!("max = \"{max}\"")),
         args.count.map(|count| format!("count = {count}")),
     ];
-    let wallets = key("wallet", &args.wallet).unwrap_or_default();
+    let wallets = toml_list("wallet", &args.wallet).unwrap_or_default();
     format!("limit = {}\n{wallets}\n", table(keys))
 }
 
 fn deny(args: &DenyArgs) -> String {
     let keys = [
-        key("wallet", &args.wallet),
-        key("initiator", &args.initiator),
-        key("to", &args.to),
-        key("asset", &args.asset),
-        key("kind", &args.kind),
+        toml_list("wallet", &args.wallet),
+        toml_list("initiator", &args.initiator),
+        toml_list("to", &args.to),
+        toml_list("asset", &args.asset),
+        toml_list("kind", &args.kind),
     ];
     format!("deny = {}\n", table(keys))
 }
@@ -179,36 +179,37 @@ fn named(all: &[Listed], name: &str) -> Result<RecordId, Fail> {
 /// lift a sanctions list by accident.
 fn lift_chosen(session: &PolicySession, all: &[Listed], args: &LiftArgs) -> Result<Reply, Fail> {
     let records = args.records.iter().map(|name| named(all, name));
+    // The loop removes each record that the coordinator lists, which leaves the unknown ones.
     let mut unknown: BTreeSet<RecordId> = records.collect::<Result<_, _>>()?;
-    let mut ended = Vec::new();
+    let mut lifted = Vec::new();
     let mut kept = Vec::new();
     for listed in all {
-        let is_own = args.by.is_some() && listed.guardian == args.by;
+        let is_by_guardian = args.by.is_some() && listed.guardian == args.by;
         let is_spared = listed.restriction.block_list().is_some() && !args.block_lists;
-        if unknown.remove(&listed.restriction.record) || (is_own && !is_spared) {
-            ended.push(listed);
-        } else if is_own {
+        if unknown.remove(&listed.restriction.record) || (is_by_guardian && !is_spared) {
+            lifted.push(listed);
+        } else if is_by_guardian {
             kept.push(listed);
         }
     }
 
     let how = "--block-lists lifts all of them, and a record id lifts one";
     if let Some(by) = &args.by {
-        if kept.is_empty() && !ended.iter().any(|listed| listed.guardian == args.by) {
+        if kept.is_empty() && !lifted.iter().any(|listed| listed.guardian == args.by) {
             return Err(not_in_force(format!("no restriction by {by} is in force")));
         }
-        if ended.is_empty() && unknown.is_empty() {
+        if lifted.is_empty() && unknown.is_empty() {
             let message = format!("{by} has only block lists in force, which --by skips");
             return Err(Fail::invalid(message).hint(how));
         }
     }
 
-    let mut reply = lift(session, &ended, &unknown, &args.draft)?;
+    let mut reply = lift(session, &lifted, &unknown, &args.draft)?;
     if !kept.is_empty() {
         reply = reply.line(&format!("--by skips these parts of block lists; {how}:"));
     }
     for listed in &kept {
-        reply = reply.line(&format!("  {}  {}", listed.restriction.record, words(listed)));
+        reply = reply.line(&format!("  {}  {}", listed.restriction.record, describe(listed)));
     }
     Ok(reply.field("kept", kept.into_iter().map(object).collect()))
 }
@@ -217,7 +218,7 @@ fn lift_chosen(session: &PolicySession, all: &[Listed], args: &LiftArgs) -> Resu
 /// of the next version.
 pub(super) fn lift(
     session: &PolicySession,
-    ended: &[&Listed],
+    lifted: &[&Listed],
     unknown: &BTreeSet<RecordId>,
     args: &DraftArgs,
 ) -> Result<Reply, Fail> {
@@ -237,21 +238,21 @@ pub(super) fn lift(
         draft::successor(&session.policy.bytes).map_err(Fail::invalid)?
     };
 
-    let records = ended.iter().map(|listed| listed.restriction.record);
+    let records = lifted.iter().map(|listed| listed.restriction.record);
     let records = records.chain(unknown.iter().copied()).collect();
     let text = draft::with_lifts(&text, &records).map_err(Fail::invalid)?;
     disk::replace(&path, text.as_bytes())?;
 
-    let lines: String = ended
+    let lines: String = lifted
         .iter()
-        .map(|listed| format!("  {}\n", words(listed)))
+        .map(|listed| format!("  {}\n", describe(listed)))
         .chain(unknown.iter().map(|record| format!("  {record}, which is not in force at the coordinator: compare it with the node's log\n")))
         .collect();
     let human = format!(
         "{file} is version {version}, which lifts\n{lines}all of these stay in force until that loosening takes effect; next:\n  quorate policy sign {file} --person …"
     );
 
-    let objects: Vec<Value> = ended.iter().copied().map(object).collect();
+    let objects: Vec<Value> = lifted.iter().copied().map(object).collect();
     let unknown: Vec<String> = unknown.iter().map(RecordId::to_string).collect();
     let json = json!({"file": path.to_string_lossy(), "version": version, "restrictions": objects, "unknown": unknown});
     Ok(Reply::new(human, json))

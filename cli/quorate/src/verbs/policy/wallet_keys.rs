@@ -71,8 +71,8 @@ pub(super) async fn warnings(
     };
 
     let problem = |id: &[u8; 32]| match (&cluster, &listed, &info) {
-        (Some(cluster), Some(listed), _) => unconfirmed(cluster, listed, id),
-        (Some(cluster), None, Some(info)) => Some(unverified(cluster, info, id)),
+        (Some(cluster), Some(listed), _) => verified_problem(cluster, listed, id),
+        (Some(cluster), None, Some(info)) => Some(reported_problem(cluster, info, id)),
         _ => Some(format!("the nodes cannot be asked to confirm it; {CONFIRM}")),
     };
     let warnings = wallets.into_iter().filter_map(|wallet| {
@@ -87,8 +87,8 @@ pub(super) async fn key_list(context: &Context) -> Option<Vec<KeyInfo>> {
     ask_briefly(async { context.connect("operator").await.ok()?.keys().await.ok() }).await
 }
 
-/// Verifies the nodes' signatures. The id comes from the package that they signed.
-fn unconfirmed(cluster: &ClusterFile, listed: &[KeyInfo], id: &[u8; 32]) -> Option<String> {
+/// Describes a lack of valid signatures by nodes. The id comes from the package that they signed.
+fn verified_problem(cluster: &ClusterFile, listed: &[KeyInfo], id: &[u8; 32]) -> Option<String> {
     let found = listed.iter().find(|info| {
         *info.key_id == *id
             && PublicKey::decode(&info.public_package).is_ok_and(|key| key.id() == *id)
@@ -98,7 +98,7 @@ fn unconfirmed(cluster: &ClusterFile, listed: &[KeyInfo], id: &[u8; 32]) -> Opti
 
 /// Only approvers and operators get the package that is needed to verify the signatures, so this
 /// reports the coordinator's claim.
-fn unverified(cluster: &ClusterFile, info: &ClusterInfo, id: &[u8; 32]) -> String {
+fn reported_problem(cluster: &ClusterFile, info: &ClusterInfo, id: &[u8; 32]) -> String {
     let states = cluster.nodes.iter().filter_map(|node| {
         let node = info.nodes.iter().find(|reported| reported.index == u32::from(node.index))?;
         node.status.as_ref()?.keys.iter().find(|key| *key.key_id == *id)

@@ -17,7 +17,7 @@ use quorate_proto::v1::{ClusterInfo, Suspended};
 
 use super::{
     ask_briefly, change::acknowledgements::no_spare_warning, check, founders, labels, networks,
-    restriction::words, wallet_keys,
+    restriction::describe, wallet_keys,
 };
 use crate::context::Context;
 
@@ -127,7 +127,8 @@ fn weak_loosening(document: &Document, genesis_min: u32) -> Option<String> {
     let loosen = &document.authority().loosen;
     let minimums = || loosen.quorum.iter().map(|requirement| requirement.min);
 
-    // A person counts in each of their groups. Where groups overlap, this is a lower bound.
+    // A person counts in each of their groups. So the quorum takes at least its largest minimum, and
+    // at least the sum of its minimums divided by the most groups that one person is in.
     let groups_per_person = document.people().values().map(|person| {
         let own = loosen.quorum.iter().filter(|needed| person.groups.contains(&needed.group));
         own.map(|_| 1).sum::<u32>()
@@ -203,7 +204,7 @@ async fn suspensions(context: &Context) -> Vec<Suspended> {
 /// pass one restriction off as another.
 fn lifted(record: &RecordId, listed: &[Listed]) -> String {
     match listed.iter().find(|active| active.restriction.record == *record) {
-        Some(active) => format!("it lifts this restriction: {}", words(active)),
+        Some(active) => format!("it lifts this restriction: {}", describe(active)),
         None => format!(
             "it lifts an unknown restriction; find out which before you sign: record {record}"
         ),

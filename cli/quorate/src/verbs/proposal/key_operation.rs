@@ -55,11 +55,11 @@ pub(super) async fn sign(
         person => Some(person?),
     };
 
-    let is_unconfirmed =
+    let skips_prompt =
         args.signer.yes || person.as_ref().is_some_and(|signer| signer.ssh_body.is_some());
     // A document's id is its hash, but a key operation's id is arbitrary. The coordinator could
     // answer for the hash of a harmless policy with an export of a key.
-    if is_unconfirmed && !flags.dry_run && !flags.is_explicit() {
+    if skips_prompt && !flags.dry_run && !flags.is_explicit() {
         let message = if flags.is_given() {
             "--out and --no-wait apply only to a key operation, for which --yes and --ssh-body need --key-operation"
         } else {
@@ -104,13 +104,14 @@ pub(super) async fn send(
     args: &ProposalSendArgs,
     statements: &[SignedStatement],
 ) -> Result<Option<Reply>, Fail> {
-    let is_ours = |signed: &SignedStatement| KeyOperation::of(signed.statement()).is_some();
-    if statements.iter().all(is_ours) {
+    let is_key_operation =
+        |signed: &SignedStatement| KeyOperation::of(signed.statement()).is_some();
+    if statements.iter().all(is_key_operation) {
         let client = context.connect("operator").await?;
         let reply = order::submit(context, &client, statements, args.dry_run, args.no_wait).await;
         return reply.map(Some);
     }
-    if statements.iter().any(is_ours) {
+    if statements.iter().any(is_key_operation) {
         let message = "nothing was sent: only some of the statements are for a key operation";
         return Err(Fail::new(Exit::Usage, message).hint("send those in a separate command"));
     }

@@ -30,10 +30,12 @@ impl Outcome {
     fn lines(&self, now_ms: u64) -> String {
         let change = &self.change;
         let is_accepted = change.missing.is_empty() && self.refusals() <= self.nodes.len() / 2;
-        let state = match change.effective_ms {
-            0 => "open",
-            ms if ms <= now_ms && is_accepted => "in force",
-            _ => "installed",
+        let state = if is_collecting(change) {
+            "open"
+        } else if change.effective_ms <= now_ms && is_accepted {
+            "in force"
+        } else {
+            "installed"
         };
 
         let summary = printable(&change.summary);

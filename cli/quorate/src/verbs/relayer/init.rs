@@ -28,7 +28,7 @@ use crate::{
     fail::{Exit, Fail},
     output::{Reply, shell_word},
     people,
-    verbs::setup::keys::create_party,
+    verbs::setup::keys,
 };
 
 const TOP_UP_KEY_FILE: &str = "top-up.key";
@@ -54,12 +54,15 @@ struct ServiceDir {
 
 pub(super) fn run(args: &RelayerInitArgs) -> Result<Reply, Fail> {
     let service = NewService::check(args)?;
-    let (written, request) = match (&args.ca, &args.cluster_id) {
-        (Some(ca), _) => (service.with_certificate(ca)?, Value::Null),
-        (None, Some(cluster_id)) => service.with_request(cluster_id)?,
-        _ => return Err(Fail::new(Exit::Usage, "pass --cluster-id or --ca")),
-    };
-    Ok(written.reply(&request, &Vec::from_iter(service.endpoints.warnings())))
+    let warnings = Vec::from_iter(service.endpoints.warnings());
+    match (&args.ca, &args.cluster_id) {
+        (Some(ca), _) => Ok(service.with_certificate(ca)?.reply(None, &warnings)),
+        (None, Some(cluster_id)) => {
+            let (written, request) = service.with_request(cluster_id)?;
+            Ok(written.reply(Some(&request), &warnings))
+        }
+        (None, None) => Err(Fail::new(Exit::Usage, "pass --cluster-id or --ca")),
+    }
 }
 
 /// Creates the relayer of `quorate setup host`. Returns its fragment and its request's JSON.
@@ -164,19 +167,17 @@ impl<'a> NewService<'a> {
 
     /// Creates the directory with a certificate request, and also returns that step's JSON.
     fn with_request(&self, cluster_id: &ClusterId) -> Result<(ServiceDir, Value), Fail> {
-        let party = PartyArgs {
+        let party = keys::new_party(&PartyArgs {
             name: PrincipalId::parse(self.id.as_str()).map_err(Fail::invalid)?,
             cluster_id: cluster_id.clone(),
             dir: self.args.dir.clone(),
             out: self.args.out.clone(),
-        };
-        let mut written = None;
-        let request = create_party(&party, || {
-            let key = written.insert(self.write(party.dir(), cluster_id)?).fragment.service.key;
-            Ok(Party::Backend(CredentialKey::Ed25519(key)))
-        })?;
-        let written = written.ok_or_else(|| Fail::failed("no keys were created"))?;
-        Ok((written, request.into_json()))
+        });
+        party.create_dir()?;
+        let written = self.write(&party.dir, cluster_id)?;
+        let key = CredentialKey::Ed25519(written.fragment.service.key);
+        let request = party.write_request(Party::Backend(key))?;
+        Ok((written, keys::reply(&party, &request).into_json()))
     }
 
     /// Writes the signing keys, the configuration and the fragment.
@@ -205,6 +206,7 @@ impl<'a> NewService<'a> {
         config.push_str(&match (role, &top_up) {
             (ServiceRole::Sweeper, _) => sweeper::table(args),
             (ServiceRole::Observer, _) => TLS_TABLE.to_owned(),
+            // Only a relayer has a top-up key, which leaves the watcher for the last arm.
             (_, Some(ServiceKey { id, .. })) => {
                 format!(
                     "{TLS_TABLE}\n[top_up]\ninitiator = \"{id}\"\nkey = \"{TOP_UP_KEY_FILE}\"\n"
@@ -246,8 +248,8 @@ impl<'a> NewService<'a> {
 }
 
 impl ServiceDir {
-    /// Describes the directory and the next steps. `request` is null if there is a certificate.
-    fn reply(&self, request: &Value, warnings: &[String]) -> Reply {
+    /// Describes the directory and the next steps. `request` is `None` if there is a certificate.
+    fn reply(&self, request: Option<&Value>, warnings: &[String]) -> Reply {
         let Self { dir, fragment, webhook_key } = self;
         let role = fragment.role;
         let id = &fragment.service.id;
@@ -274,7 +276,7 @@ impl ServiceDir {
         lines.extend(warnings.iter().map(|warning| format!("warning      {warning}")));
 
         let [code, request_file] =
-            ["code", "file"].map(|name| request.get(name).and_then(Value::as_str));
+            ["code", "file"].map(|name| request?.get(name).and_then(Value::as_str));
         if let Some((code, request_file)) = code.zip(request_file.map(Path::new)) {
             lines.push(format!(
                 "request code {code}\n\

@@ -6,7 +6,7 @@ use quorate_client::{Client, RequestId, Status, late::Completion};
 use quorate_policy::initiator::InitiatorKey;
 use tokio::{process::Command, time::timeout};
 
-use super::{Reply, failed, missing, parse_id, prepare::address, report::released};
+use super::{Reply, failed, missing, parse_id, prepare::base58_bytes, report::released};
 use crate::{
     args::{BlockhashArgs, InitiatorArgs},
     context::Context,
@@ -38,7 +38,7 @@ impl<'a> LateBlockhash<'a> {
 pub(super) async fn put(context: &Context, args: &BlockhashArgs) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let id = parse_id(&args.request.id)?;
-    let blockhash = address("blockhash", &args.blockhash)?;
+    let blockhash = base58_bytes("blockhash", &args.blockhash)?;
     let (initiator, key) = initiator(context, &args.initiator)?;
     client.put_blockhash(id, blockhash, initiator, &*key).await?;
     // The blockhash was the last thing missing.
@@ -92,5 +92,5 @@ async fn recent(program: &Path) -> Result<[u8; 32], String> {
         return Err(format!("{named} failed ({}): {words}", output.status));
     }
     let text = String::from_utf8_lossy(&output.stdout);
-    address("blockhash", text.trim().trim_matches('"')).map_err(|fail| fail.message)
+    base58_bytes("blockhash", text.trim().trim_matches('"')).map_err(|fail| fail.message)
 }

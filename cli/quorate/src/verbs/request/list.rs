@@ -10,12 +10,8 @@ use super::report::object;
 use crate::{args::RequestListArgs, context::Context, fail::Fail, output::Reply};
 
 /// The maximum number of requests in one reply, which is held in memory until it is printed.
-const ALL: u32 = 20_000;
+const MAX_REQUESTS: u32 = 20_000;
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// A time or page token is invalid, or the coordinator is unreachable.
 pub(super) async fn run(context: &Context, args: &RequestListArgs) -> Result<Reply, Fail> {
     let mut query = query(args, now_ms()?)?;
     let client = context.connect("client").await?;
@@ -76,7 +72,7 @@ fn query(args: &RequestListArgs, now_ms: u64) -> Result<Query, Fail> {
     query.wallet = args.wallet.clone().unwrap_or_default();
     query.from_ms = time("--since", &args.since)?;
     query.until_ms = time("--until", &args.until)?;
-    query.limit = if args.all { ALL } else { args.limit };
+    query.limit = if args.all { MAX_REQUESTS } else { args.limit };
     query.page = page;
     Ok(query)
 }

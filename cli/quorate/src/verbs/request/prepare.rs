@@ -75,7 +75,7 @@ async fn solana_transfer(
     let from =
         from.ok_or_else(|| Fail::invalid(format_args!("wallet {wallet} has no ed25519 key")))?;
     let blockhash = match &args.blockhash {
-        Some(text) => address("--blockhash", text)?,
+        Some(text) => base58_bytes("--blockhash", text)?,
         None => OPEN,
     };
     let lamports = args.lamports().ok_or_else(|| missing("--lamports"))?;
@@ -97,10 +97,10 @@ async fn built(client: &Client, wallet: &str, args: &SubmitArgs) -> Result<Vec<u
     };
     let from = address_of(client, wallet).await?;
     let to = Address::from_bytes(solana_recipient(client, wallet, to, lamports).await?);
-    let account = Address::from_bytes(address("--nonce-account", account)?);
+    let account = Address::from_bytes(base58_bytes("--nonce-account", account)?);
     let instructions =
         [Instruction::advance_nonce(account, from), Instruction::transfer(from, to, lamports)];
-    build::message(from, &instructions, address("--nonce", value)?, Version::Legacy)
+    build::message(from, &instructions, base58_bytes("--nonce", value)?, Version::Legacy)
         .map_err(Fail::invalid)
 }
 
@@ -118,10 +118,7 @@ async fn solana_recipient(
 }
 
 /// Parses 32 bytes of base58: an address or a blockhash.
-///
-/// # Errors
-/// The text is anything else.
-pub(in crate::verbs) fn address(what: &str, text: &str) -> Result<[u8; 32], Fail> {
+pub(in crate::verbs) fn base58_bytes(what: &str, text: &str) -> Result<[u8; 32], Fail> {
     Address::parse(text)
         .ok()
         .and_then(|address| address.solana().copied())

@@ -70,6 +70,7 @@ fn reservation(status: &Status) -> Option<String> {
     if !matches!(status.state, State::Expired | State::Cancelled | State::Failed) {
         return None;
     }
+    // `booked_until_ms` is the end of its quota reservation, or 0 without one.
     Some(match status.booked_until_ms {
         0 => "it no longer counts against any".to_owned(),
         until_ms => format!(
@@ -124,7 +125,7 @@ pub(in crate::verbs) fn object(status: &Status) -> Value {
     let needs = status.needs.as_ref().map(needs_object);
     let decisions = Vec::from_iter(status.decisions.iter().map(|decision| {
         json!({"person": decision.person, "decision": decision.decision, "credential": decision.credential, "issued_ms": decision.issued_ms})
-}));
+    }));
     let failure_details = status.failure_details.as_ref().map(|failure| {
         json!({"code": failure.code, "message": failure.message, "reasons": failure.reasons, "hint": failure.hint, "culprits": failure.culprits})
     });
@@ -153,6 +154,6 @@ pub(in crate::verbs) fn reason_objects(reasons: &[Reason]) -> Value {
 pub(in crate::verbs) fn needs_object(needs: &Needs) -> Value {
     let groups = Vec::from_iter(needs.groups.iter().map(|group| {
         json!({"group": group.group, "min": group.min, "have": group.have, "candidates": group.candidates})
-}));
+    }));
     json!({"groups": groups, "not_before_ms": needs.not_before_ms, "expires_ms": needs.expires_ms})
 }

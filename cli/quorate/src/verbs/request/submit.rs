@@ -15,7 +15,7 @@ use crate::{args::SubmitArgs, bounded, context::Context, disk, fail::Fail, outpu
 pub(in crate::verbs) async fn run(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let mut prepared = prepare(context, &client, args).await?;
-    let replaced = checked_replacement(context, &client, &prepared, args).await?;
+    let replaced = check_replacement(context, &client, &prepared, args).await?;
     if let Some(path) = &args.save {
         prepared = saved(context, path, prepared)?;
     }
@@ -33,7 +33,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &SubmitArgs) -> Resul
 }
 
 /// Returns the request that `--replace` names, after checking that the chain cannot confirm both.
-async fn checked_replacement(
+async fn check_replacement(
     context: &Context,
     client: &Client,
     prepared: &Prepared,
@@ -48,8 +48,8 @@ async fn checked_replacement(
         && is_underpriced(&earlier, prepared)
     {
         context.output.must_see(&format!(
-        "warning: transaction pools that hold request {id} will reject this replacement as underpriced; raise both the maximum fee and the priority fee by at least 10%"
-    ));
+            "warning: transaction pools that hold request {id} will reject this replacement as underpriced; raise both the maximum fee and the priority fee by at least 10%"
+        ));
     }
     Ok(Some(id))
 }
@@ -124,7 +124,7 @@ async fn send(
 pub(super) async fn explain(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let prepared = prepare(context, &client, args).await?;
-    checked_replacement(context, &client, &prepared, args).await?;
+    check_replacement(context, &client, &prepared, args).await?;
     let status = client.explain(&prepared).await?;
     Ok(describe(active_policy(&client).await.ok().as_ref(), &status))
 }

@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use quorate_founding::{authority::found, enrollment::FoundingFile, founders::Quorums};
+use quorate_node_cli::commands::backup::recipient;
 
 use crate::{
     args::setup::SetupFoundArgs,
     fail::Fail,
     output::{Reply, shell_word},
-    verbs::{backup::recipient, policy::change::acknowledgements::no_spare_warning},
+    verbs::policy::change::acknowledgements::no_spare_warning,
 };
 
 pub(super) fn run(args: &SetupFoundArgs) -> Result<Reply, Fail> {

@@ -78,17 +78,7 @@ pub(super) fn operator(args: &PartyArgs) -> Result<Reply, Fail> {
     Ok(reply(&party, &party.operator()?))
 }
 
-/// Creates a party whose own keys `make_keys` writes into its new directory.
-pub(in crate::verbs) fn create_party(
-    args: &PartyArgs,
-    make_keys: impl FnOnce() -> Result<Party, Fail>,
-) -> Result<Reply, Fail> {
-    let party = new_party(args);
-    party.create_dir()?;
-    Ok(reply(&party, &party.write_request(make_keys()?)?))
-}
-
-fn new_party(args: &PartyArgs) -> NewParty {
+pub(in crate::verbs) fn new_party(args: &PartyArgs) -> NewParty {
     NewParty {
         name: args.name.clone(),
         cluster_id: args.cluster_id.clone(),
@@ -106,7 +96,8 @@ fn policy_hint(party: &NewParty, flag: &str) -> String {
     )
 }
 
-fn reply(NewParty { name, dir, out, .. }: &NewParty, request: &Request) -> Reply {
+pub(in crate::verbs) fn reply(party: &NewParty, request: &Request) -> Reply {
+    let NewParty { name, dir, out, .. } = party;
     let word =
         if matches!(request.party, Party::Renewal(_)) { "node" } else { request.party.word() };
     let code = request.code_text();

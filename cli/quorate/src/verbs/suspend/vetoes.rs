@@ -1,4 +1,6 @@
 //! Lists the waiting changes that a suspended credential signed, with the commands that veto them.
+//!
+//! A change with a `version` is a loosening of the policy; one without is an unfreeze.
 
 use std::path::Path;
 
@@ -14,13 +16,13 @@ use serde_json::{Value, json};
 
 use crate::{
     args::PersonArgs,
-    context::Context,
+    context::{ACTIVE_VERSION, Context},
     fail::{Exit, Fail},
     output::{Reply, printable, shell_word},
 };
 
-/// Adds the list to the reply of a suspension, and sets exit code 11 unless the list is known to be
-/// empty.
+/// Adds the list to the reply of a suspension, and sets [`Exit::CheckFailed`] unless the list is
+/// known to be empty.
 pub(super) async fn add(
     mut reply: Reply,
     context: &Context,
@@ -82,7 +84,7 @@ async fn waiting(context: &Context, client: &Client) -> Result<Vec<WaitingChange
     let mut changes = Vec::new();
     let version = info.policy.unwrap_or_default().pending_version;
     if version > 0 {
-        let active = client.policy(0).await?;
+        let active = client.policy(ACTIVE_VERSION).await?;
         let pending = client.policy(version).await?;
         let parse = |bytes: &[u8]| Document::parse(bytes).map_err(Fail::invalid);
         if classify(&parse(&active.document)?, &parse(&pending.document)?).change == Change::Loosen

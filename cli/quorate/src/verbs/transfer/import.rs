@@ -1,7 +1,8 @@
 //! `quorate transfer import`: pays the rows of a payout file.
 //!
 //! Nothing is kept on this machine. Each row has a stable idempotency key, by which every run finds
-//! the transfers of earlier runs.
+//! the transfers of earlier runs. A transfer is *closed* once the nodes have proved that it never
+//! pays; only then can its row be sent again, under a numbered key.
 
 use std::{sync::Arc, time::Duration};
 

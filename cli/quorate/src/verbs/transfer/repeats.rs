@@ -62,6 +62,8 @@ pub(super) fn refuse_repeats(
     )
 }
 
+/// Describes each unsent row that an equal transfer probably pays: one that is not final, that was
+/// updated recently or since the row was first sent, or whose key resembles one in the file.
 fn equal_payments<'a>(
     rows: &[PayoutRow],
     others: impl Iterator<Item = &'a TransferStatus>,

@@ -124,13 +124,13 @@ impl Totals {
         new.chain(earlier).collect()
     }
 
-    fn object(&self, rows: &[PayoutRow]) -> Value {
+    fn object(&self, rows: &[Value]) -> Value {
         let totals = self.new.iter().map(|total| {
             json!({"wallet": total.wallet, "asset": total.asset.to_string(), "count": total.count, "amount": total.amount.to_string()})
         });
         json!({
             "totals": Vec::from_iter(totals), "sent_earlier": self.earlier.len(),
-            "rows": Vec::from_iter(rows.iter().map(PayoutRow::object)),
+            "rows": rows,
         })
     }
 }
@@ -177,7 +177,7 @@ pub(super) fn preview(
     lines
         .push("dry run: nothing was sent; limits and budgets counted only the new rows".to_owned());
 
-    let reply = Reply::new(lines.join("\n"), totals.object(&[])).field("rows", objects.into());
+    let reply = Reply::new(lines.join("\n"), totals.object(&objects));
     reply.exit(if denied > 0 { Exit::Denied } else { Exit::Done })
 }
 
@@ -217,7 +217,8 @@ pub(super) fn reply(totals: &Totals, rows: &[PayoutRow], target: TargetState) ->
 
     // Exit code 9 promises that no row is still in progress.
     let exit = [Exit::Waiting, Exit::Ended].into_iter().find(|exit| has(*exit));
-    Reply::new(lines.join("\n").trim_start_matches('\n'), totals.object(rows))
+    let objects = Vec::from_iter(rows.iter().map(PayoutRow::object));
+    Reply::new(lines.join("\n").trim_start_matches('\n'), totals.object(&objects))
         .exit(exit.unwrap_or(Exit::Done))
 }
 

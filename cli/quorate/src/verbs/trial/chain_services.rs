@@ -17,7 +17,7 @@ use quorate_policy::document::{
     relayer::{observer_key, relayer_key},
 };
 
-use crate::{fail::Fail, output::Output};
+use crate::{context::ACTIVE_VERSION, fail::Fail, output::Output};
 
 /// Starts each service of a trial directory once.
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ impl ChainServices {
 
         let mut started = Vec::new();
         for (fragment, dir) in waiting {
-            if names(&policy, &fragment) {
+            if is_in_policy(&policy, &fragment) {
                 match start(output, executable, fragment.role, &dir) {
                     Ok(process) => started.push(process),
                     Err(fail) => output.must_see(&fail.message),
@@ -65,11 +65,11 @@ impl ChainServices {
         if self.client.is_none() {
             self.client = Client::connect(&Options::beside(&layout.cluster(), "client")).await.ok();
         }
-        Document::parse(&self.client.as_ref()?.policy(0).await.ok()?.document).ok()
+        Document::parse(&self.client.as_ref()?.policy(ACTIVE_VERSION).await.ok()?.document).ok()
     }
 }
 
-fn names(policy: &Document, fragment: &PolicyFragment) -> bool {
+fn is_in_policy(policy: &Document, fragment: &PolicyFragment) -> bool {
     let id = &fragment.service.id;
     let key = match fragment.role {
         ServiceRole::Relayer => relayer_key(policy, id.as_str()),

@@ -114,6 +114,7 @@ pub(super) async fn deal(
             )
         })?;
 
+        // An update carries either a member's broadcast, in `said`, or a new stage.
         if !update.said.is_empty() {
             let broadcast = update.said.to_vec();
             if let Some(step) =

@@ -67,13 +67,14 @@ fn install_step(parties: &[OwnParty]) -> Option<String> {
     let mut dirs = String::new();
     let mut backup = "";
     for party in parties {
-        match party.request.party {
-            Party::Node { .. } => backup = " --backup-folder FOLDER",
-            Party::Coordinator { .. } => {}
-            _ if party.fragment.is_some() => {}
-            _ => continue,
+        let is_node = matches!(party.request.party, Party::Node { .. });
+        let is_coordinator = matches!(party.request.party, Party::Coordinator { .. });
+        if is_node {
+            backup = " --backup-folder FOLDER";
         }
-        dirs.push_str(&format!(" {}", shell_word(&party.dir)));
+        if is_node || is_coordinator || party.fragment.is_some() {
+            dirs.push_str(&format!(" {}", shell_word(&party.dir)));
+        }
     }
     (!dirs.is_empty()).then(|| format!("Then run\n  sudo quorate install{dirs}{backup} --start"))
 }
