@@ -119,6 +119,8 @@ fn no_module_of_the_cli_depends_on_the_subcommands() {
 fn every_test_file_is_compiled() {
     let workspace = MetadataCommand::new().no_deps().exec().expect("the workspace");
     let targets = || workspace.packages.iter().flat_map(|package| &package.targets);
+    let same_file =
+        |one: &Utf8Path, other: &Utf8Path| one.canonicalize().ok() == other.canonicalize().ok();
     for folder in
         targets().filter(|target| target.is_test()).filter_map(|test| test.src_path.parent())
     {
@@ -126,7 +128,7 @@ fn every_test_file_is_compiled() {
         for entry in folder.read_dir_utf8().expect("a folder") {
             let entry = entry.expect("a file");
             let Some(name) = entry.file_name().strip_suffix(".rs") else { continue };
-            let is_target = targets().any(|target| target.src_path == entry.path());
+            let is_target = targets().any(|target| same_file(&target.src_path, entry.path()));
             let is_module = main.contains(&format!("mod {name};"));
             assert!(
                 name == "main" || is_target || is_module,
