@@ -49,12 +49,12 @@ const MAX_HEIGHT: u64 = 1 << 53;
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(15);
 
 /// A follower's blocks. Those of Bitcoin depend on the coins that it has stored.
-enum Reader {
+enum BlockReader {
     Bitcoin(CoinTracker),
     Other(Box<Source>),
 }
 
-impl Reader {
+impl BlockReader {
     fn new(
         follower: i64,
         endpoint: &Endpoint,
@@ -103,7 +103,7 @@ pub(super) struct Follower {
     id: i64,
     endpoint: Endpoint,
     settings: Arc<ChainSettings>,
-    reader: Reader,
+    reader: BlockReader,
     progress: watch::Sender<FollowerProgress>,
     /// The failed steps since the last progress.
     failures: u32,
@@ -133,7 +133,7 @@ pub(super) async fn for_endpoints(
         metrics.note_block(settings.chain, endpoint.name(), 0, true);
         followers.push(Follower {
             id,
-            reader: Reader::new(id, &endpoint, &settings, database),
+            reader: BlockReader::new(id, &endpoint, &settings, database),
             endpoint,
             settings,
             progress: watch::Sender::default(),
@@ -184,7 +184,7 @@ pub(super) async fn skip_blocks(
 impl Follower {
     /// Returns the task that a Bitcoin endpoint needs beside its follower.
     pub(super) fn coin_scanner(&self) -> Option<CoinScanner> {
-        let Reader::Bitcoin(tracker) = &self.reader else { return None };
+        let BlockReader::Bitcoin(tracker) = &self.reader else { return None };
         let name = self.endpoint.name().to_owned();
         Some(CoinScanner::new(tracker.clone(), self.settings.chain, name))
     }
@@ -286,8 +286,8 @@ impl Follower {
 
         let concurrency = match self.reader {
             // Each block adds the coins that the next one may spend.
-            Reader::Bitcoin(_) => 1,
-            Reader::Other(_) => self.settings.concurrent_blocks,
+            BlockReader::Bitcoin(_) => 1,
+            BlockReader::Other(_) => self.settings.concurrent_blocks,
         };
         let reads: Vec<_> =
             heights.into_iter().map(|height| self.reader.block(height, directory)).collect();
