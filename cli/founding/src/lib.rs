@@ -34,6 +34,7 @@ pub mod layout;
 pub mod people;
 pub mod sample;
 mod service;
+pub mod ssh_key;
 pub mod trial;
 
 pub use self::{

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_founding::ssh_key;
 use quorate_keystore::{Initiator, KeyFile};
 use quorate_node_cli::interrupt;
 use quorate_policy::{
@@ -13,7 +14,7 @@ use quorate_policy::{
 use crate::{
     context::Context,
     fail::{Exit, Fail},
-    people, ssh_key,
+    people,
 };
 
 /// Disables core dumps. Call it before a PIN or key shares this process with a vendor module, which
@@ -43,7 +44,7 @@ pub(crate) fn initiator(path: &Path) -> Result<Box<dyn InitiatorKey>, Fail> {
 /// Returns the public key of any file that [`StatementKey::open`] accepts.
 pub(crate) fn public_key(path: &Path) -> Result<CredentialKey, Fail> {
     if ssh_key::is_ssh_key(path) {
-        return ssh_key::public_key(path);
+        return Ok(ssh_key::public_key(path)?);
     }
     Ok(CredentialKey::Ed25519(initiator(path)?.public_key()))
 }
@@ -75,7 +76,7 @@ impl StatementKey {
             signer.check_cluster(&statement.common().cluster)?;
         }
         match self {
-            Self::Ssh(path) => ssh_key::sign(path, statement),
+            Self::Ssh(path) => Ok(ssh_key::sign(path, statement)?),
             Self::Ed25519(key) => sign_blocking(&**key, statement),
         }
     }

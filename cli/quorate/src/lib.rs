@@ -47,7 +47,6 @@ mod profile;
 mod recipient;
 mod recipient_warnings;
 mod service_files;
-mod ssh_key;
 mod sshsig;
 mod terminal;
 mod verbs;

@@ -9,6 +9,7 @@ use std::{
 };
 
 use clap::{Arg, ArgMatches, FromArgMatches as _, error::ErrorKind, parser::ValueSource};
+use quorate_founding::ssh_key;
 use quorate_policy::statement::MACHINE_CREDENTIAL;
 
 use super::{DEFAULT, Initiator, NONE, Person, Profile, path_of, signer::ProfileSigner};
@@ -22,7 +23,6 @@ use crate::{
     bounded,
     fail::Fail,
     output::Output,
-    ssh_key,
 };
 
 /// The subcommands that never use a profile. Each entry includes the subcommands below it.

@@ -59,7 +59,7 @@ pub(super) async fn login(
     });
     let person = person.transpose()?;
     let initiator = args.initiator_key.as_deref().map(|key| {
-        if crate::ssh_key::is_ssh_key(key) {
+        if quorate_founding::ssh_key::is_ssh_key(key) {
             return Err(Fail::invalid("an SSH key cannot sign payment requests")
                 .hint("pass a seed file or a device key reference as --initiator-key"));
         }
