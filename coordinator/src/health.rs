@@ -12,7 +12,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// The name under which the protocol reports the whole server.
 const SERVER: &str = "";
 
-/// What the coordinator can do at present.
+/// The coordinator's present health.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Accepts {
     payments: bool,

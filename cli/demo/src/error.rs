@@ -7,7 +7,7 @@ use quorate_node_cli::{backup::Problem, fail::Fail};
 /// The result of this crate's operations.
 pub type Result<T, E = DemoError> = std::result::Result<T, E>;
 
-/// Why a demo, a benchmark or a local cluster cannot go on.
+/// An error of a demo, a benchmark or a local cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum DemoError {
     /// A call to the cluster failed. The CLI chooses the exit code, as for its own calls.

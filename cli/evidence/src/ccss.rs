@@ -21,7 +21,7 @@ pub struct Row {
     pub id: &'static str,
     /// Lowest level of the standard that includes the requirement.
     pub asked_from: &'static str,
-    /// What it requires.
+    /// The text of the requirement.
     pub asks: &'static str,
     /// Evidence that holds for every installation.
     pub built_in: Option<&'static str>,

@@ -1,4 +1,4 @@
-//! What a party does on its own host: it creates its keys, checks and accepts a cluster, and renews
+//! A party's steps on its own host: it creates its keys, checks and accepts a cluster, and renews
 //! its certificate.
 
 mod dir;

@@ -45,7 +45,7 @@ pub const UNIT_STATE_DIR: &str = "/var/lib/quorate";
 /// The file in an installed configuration's directory that holds the path of its source.
 const SOURCE_FILE: &str = "installed-from";
 
-/// Where and how services are installed.
+/// The directories and options for installing services.
 #[derive(Debug)]
 pub struct InstallOptions<'a> {
     /// The unit's instance name, instead of the service's number.

@@ -38,9 +38,9 @@ pub struct TrialOptions {
     pub threshold: u16,
     /// Whether that may be half of the nodes or fewer.
     pub minority_threshold: bool,
-    /// Where the first coordinator listens.
+    /// The address on which the first coordinator listens.
     pub listen: HostPort,
-    /// Where nodes and clients reach it, if that is another address.
+    /// The address at which nodes and clients reach it, if that is another address.
     pub address: Option<HostPort>,
     /// The governors' names. Without any, they are alice, bob and carol.
     pub people: Vec<String>,

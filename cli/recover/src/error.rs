@@ -10,7 +10,7 @@ use quorate_node_cli::fail::{Exit, Fail};
 pub struct Error {
     /// The class of the failure.
     pub kind: ErrorKind,
-    /// What failed, and where.
+    /// The failure and its place.
     pub message: String,
     /// The suggested next step.
     pub hint: Option<String>,

@@ -72,7 +72,7 @@ pub fn recover(path: &Path, recovery_keys: &[ExchangeKey]) -> Result<RecoveredKe
 /// A parsed file from `key export-fetch`.
 #[derive(Debug)]
 pub struct EncryptedExport {
-    /// What the approvers ordered.
+    /// The approvers' order.
     pub order: KeyExport,
     /// The public data of the exported sharing.
     pub package: PublicKeyPackage,

@@ -18,7 +18,7 @@ use crate::{Error, ErrorKind};
 /// A scalar in its curve's encoding: big-endian on secp256k1, little-endian on Ed25519.
 pub(crate) type SecretKeyBytes = Zeroizing<[u8; 32]>;
 
-/// Where a key was rebuilt from. Only backups sign the chain code.
+/// The source of a rebuilt key. Only backups sign the chain code.
 #[derive(Clone, Copy)]
 pub(crate) enum KeySource {
     Backups,

@@ -20,7 +20,7 @@ use crate::{
 pub struct UnsignedTransaction<'a> {
     /// The name of its output file.
     pub file: String,
-    /// What it does.
+    /// A description of its effect.
     pub summary: String,
     message: Vec<u8>,
     /// One entry for each required signer; `None` for an account outside the wallet.

@@ -129,7 +129,7 @@ pub struct StatementSums<'a> {
     pub kinds: Vec<KindSum>,
     /// Whether a whole wallet has an address whose `unexplained` rows do not add up to zero.
     pub has_unexplained_address: bool,
-    /// How far the books have read each chain.
+    /// The books' progress on each chain.
     pub chains: &'a [ChainProgress],
     /// The time of the newest page, if it is too old.
     pub stale_since_ms: Option<u64>,

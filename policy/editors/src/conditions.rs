@@ -18,7 +18,7 @@ pub(crate) const DAY: Period = Period::from_ms(24 * 3_600_000);
 pub(crate) const DEFAULT_APPROVALS: u32 = 2;
 const DEFAULT_DELAY: Period = Period::from_ms(30 * 60_000);
 
-/// Who approves a large payment or an opaque message. For a token, whatever is not chosen is as for
+/// The approvers of a large payment or an opaque message. For a token, whatever is not chosen is as for
 /// the wallet's coin.
 #[derive(Clone, Debug, Default)]
 pub struct ApprovalTerms {

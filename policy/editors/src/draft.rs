@@ -20,7 +20,7 @@ use crate::{
 pub struct Draft {
     pub(crate) text: String,
     pub(crate) document: Document,
-    /// What the author must know about the edits so far, one sentence each.
+    /// Notes for the author about the edits so far, one sentence each.
     pub notes: Vec<String>,
 }
 

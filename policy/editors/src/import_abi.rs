@@ -47,7 +47,7 @@ pub struct AbiImport {
     pub token: Option<Address>,
     /// The address list that recipients must be on; by default the policy's allow-list.
     pub list: Option<String>,
-    /// Who may request the calls. Without any, everybody may.
+    /// The initiators that may request the calls. Without any, everybody may.
     pub initiators: Vec<PrincipalId>,
     /// Whether existing rules may allow more once the wallet has the kinds that the calls need.
     pub widen_existing_rules: bool,

@@ -38,13 +38,13 @@ pub struct NewWallet {
     pub chain: Chain,
     /// The child of the key to use, such as `m/0/5`.
     pub path: Option<String>,
-    /// Who may request payments or signatures. Without any, the policy's only backend may.
+    /// The initiators that may request payments or signatures. Without any, the policy's only backend may.
     pub initiators: Vec<PrincipalId>,
-    /// What the wallet signs.
+    /// The content that the wallet signs.
     pub purpose: Purpose,
 }
 
-/// What a new wallet signs.
+/// The content that a new wallet signs.
 #[derive(Clone, Debug)]
 pub enum Purpose {
     /// Payments of the chain's coin.

@@ -20,7 +20,7 @@ const SCHEMA: &str = "
         digest BLOB NOT NULL, signed_tx BLOB, successor BLOB, is_refused INTEGER NOT NULL
     ) STRICT;";
 
-/// What a caller has asked for. Calls with one effect are *equal*, and with one key *identical*.
+/// A caller's request. Calls with one effect are *equal*, and with one key *identical*.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct CallKey {
     /// The digest of the recipient, the value and the data.

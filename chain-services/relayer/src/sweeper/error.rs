@@ -14,7 +14,7 @@ pub enum SweepError {
         purpose: Purpose,
         /// The threshold as it was written.
         text: String,
-        /// What is wrong with it.
+        /// The problem with it.
         problem: String,
     },
     /// The thresholds apply to no wallet, or not to a named one.

@@ -45,7 +45,7 @@ pub enum SweepKind {
 /// A sweep that a pass has submitted, or in a dry run would submit.
 #[derive(Debug)]
 pub struct Sweep {
-    /// What it moves.
+    /// The funds that it moves.
     pub kind: SweepKind,
     /// The sending account. That of a consolidation is the wallet's id.
     pub account: String,

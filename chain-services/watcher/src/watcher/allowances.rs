@@ -66,7 +66,7 @@ impl<T> Cached<T> {
     }
 }
 
-/// What the reporter knows of one wallet's main address.
+/// The cached state and the revocations of one wallet's main address.
 #[derive(Default)]
 struct WatchedWallet {
     has_code: Option<Cached<bool>>,

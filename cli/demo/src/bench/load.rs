@@ -29,7 +29,7 @@ use crate::{
     transactions::{TRANSFER_GAS, ethereum, solana::transfer},
 };
 
-/// Who pays whom in a benchmark.
+/// The sender and recipient of a benchmark's payments.
 #[expect(missing_debug_implementations, reason = "it holds a secret")]
 pub struct Payer<'a> {
     /// A backend's connection.
@@ -67,12 +67,12 @@ enum TransferKind {
     Solana { from: [u8; 32], to: [u8; 32] },
 }
 
-/// What one worker, or all of them, measured.
+/// The measurements of one worker, or of all.
 #[derive(Debug, Default)]
 pub(super) struct Measurements {
     pub(super) latencies: Vec<Duration>,
     pub(super) phases: BTreeMap<String, PhaseTotal>,
-    /// How often each error occurred.
+    /// The count of each error.
     pub(super) errors: BTreeMap<String, u64>,
 }
 

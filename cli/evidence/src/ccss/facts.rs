@@ -39,7 +39,7 @@ pub struct Facts {
     pub unseen: Vec<String>,
 }
 
-/// What supports one requirement, and what an auditor will question.
+/// The evidence for one requirement, and the gaps that an auditor will question.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) seen: Vec<String>,

@@ -15,7 +15,7 @@ use crate::{
     receipt::{Receipt, Roster, escape_line, excluded_nodes},
 };
 
-/// What the verifier trusts. Neither file may be a part of the bundle.
+/// The files that the verifier trusts. Neither file may be a part of the bundle.
 #[derive(Debug)]
 pub struct Verifier<'a> {
     /// The cluster file.

@@ -33,7 +33,7 @@ pub(super) const MAX_STATEMENTS: usize = 256;
 pub struct VerifiedReceipt {
     /// The request.
     pub id: RequestId,
-    /// What its initiator signed.
+    /// The intent that its initiator signed.
     pub intent: Intent,
     /// The transaction summary.
     pub lines: TransactionSummary,

@@ -40,7 +40,7 @@ pub struct EnrollOptions<'a> {
     pub days: u16,
 }
 
-/// What the CA wrote for a new node.
+/// The CA's output for a new node.
 #[derive(Debug)]
 pub enum Enrolled {
     /// A founding file and a certificate file, for a `.requests` file.

@@ -35,7 +35,7 @@ pub enum Party {
     },
     /// A coordinator.
     Coordinator {
-        /// Where nodes and clients reach it.
+        /// The address at which nodes and clients reach it.
         address: HostPort,
     },
     /// An approver who may sign the first policy.

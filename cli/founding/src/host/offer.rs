@@ -60,7 +60,7 @@ enum Stage {
     NewAuthority { bundle: Box<Bundle>, uses_next_key: bool },
 }
 
-/// What a party has to do after it has accepted.
+/// A party's next steps after it has accepted.
 #[derive(Clone, Copy, Debug)]
 pub enum NextStep {
     /// It has its first certificate, for this role.

@@ -41,7 +41,7 @@ pub struct OwnParty {
 /// One directory's part of a [`Review`].
 #[derive(Debug)]
 pub struct ReviewedDir {
-    /// What the directory is to install.
+    /// The contents to install in the directory.
     pub offer: Offer,
     /// The founding file that it accepted before.
     pub kept: Option<FoundingFile>,

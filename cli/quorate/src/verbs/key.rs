@@ -123,7 +123,7 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
     Ok(Reply::new(human, json))
 }
 
-/// What the nodes confirm about funding a new key.
+/// The nodes' verdict on funding a new key.
 struct NewKeyFunding {
     /// The JSON field `fit_for_funds`.
     is_fit: Option<bool>,

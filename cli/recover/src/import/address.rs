@@ -14,7 +14,7 @@ use crate::{Error, ErrorKind};
 /// The gap limit: the number of unused addresses that a wallet shows in a row.
 const GAP: u32 = 20;
 
-/// What to check if an address does not match.
+/// The hint for an address that does not match.
 pub const CHECK_HINT: &str = "check the file, the path, the passphrase and the scheme";
 
 /// The facts that a key file and its path reveal about the wallet that used the key.

@@ -45,7 +45,7 @@ pub struct ImportedSecret {
     pub chain_code: [u8; 32],
     /// The form in which it was read.
     pub form: Form,
-    /// What the file reveals about the old wallet.
+    /// The file's facts about the old wallet.
     pub wallet: OldWallet,
 }
 

@@ -1,4 +1,4 @@
-//! What the policy lets the signed-in person do. Pages use it to choose their buttons; the nodes decide.
+//! The signed-in person's permissions under the policy. Pages use them to choose their buttons; the nodes decide.
 
 use quorate_policy::{
     document::{Effect, Rule, address_list::ListId, relayer::relayer_of},

@@ -56,7 +56,7 @@ pub(super) struct Roles {
     pub(super) amount: Option<String>,
     pub(super) unit: Unit,
     pub(super) network: Option<String>,
-    /// How the unit was chosen.
+    /// The source of the unit.
     pub(super) grounds: &'static str,
 }
 

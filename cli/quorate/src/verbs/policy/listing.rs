@@ -19,7 +19,7 @@ use crate::{
     },
 };
 
-/// What is needed to derive addresses that the nodes confirm.
+/// The inputs for deriving addresses that the nodes confirm.
 struct AddressSource {
     keys: Vec<KeyInfo>,
     funding: FundingCheck,

@@ -54,7 +54,7 @@ const RECENT_TRANSFERS: u32 = 20_000;
 /// The most transfers of one row. Each follows one that is void or failed.
 const MAX_TRANSFERS_PER_ROW: u8 = 9;
 
-/// What to do with a row whose transfers are all closed and unpaid.
+/// The handling of a row whose transfers are all closed and unpaid.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum IfUnpaid {
     Keep,

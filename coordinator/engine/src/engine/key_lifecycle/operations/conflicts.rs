@@ -15,7 +15,7 @@ use quorate_proto::v1::{self, coordinator_frame};
 use super::sharings::{LOG_TARGET, NODE_TIMEOUT};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};
 
-/// What has been reported since the process started. A node on a fork shows its chain every second.
+/// The conflicts reported since the process started. A node on a fork shows its chain every second.
 #[derive(Debug, Default)]
 pub(super) struct ReportedConflicts {
     /// The keys for which a conflicting certificate was sent to the nodes.

@@ -41,7 +41,7 @@ impl From<Failure> for Halt {
     }
 }
 
-/// What the reshare of one key does with its committee's pair setups.
+/// The handling of a committee's pair setups in the reshare of one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pairs {
     Create,

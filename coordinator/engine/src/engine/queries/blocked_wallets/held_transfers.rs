@@ -35,7 +35,7 @@ struct Hold {
     scope: Scope,
 }
 
-/// What one held transfer shows about its wallet.
+/// One held transfer's evidence about its wallet.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Scope {
     /// Its own amount or fee cap may be the cause.
