@@ -66,9 +66,7 @@ fn watching(chain: Chain, accounts: &[(Address, &str)], tokens: &[Asset]) -> Dir
     Directory {
         chain,
         quorum: 1,
-        accounts: Arc::new(
-            accounts.iter().map(|(it, selector)| (*it, (*selector).into())).collect(),
-        ),
+        accounts: Arc::new(accounts.iter().copied().collect()),
         tokens: tokens.iter().copied().collect(),
         last_scan: 0,
         policy: Arc::new(policy.expect("a policy")),

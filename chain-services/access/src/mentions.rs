@@ -2,7 +2,7 @@
 //! *mention* is a hint that a contract may have paid the address.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::BTreeSet,
     sync::{Arc, Weak},
 };
 
@@ -11,7 +11,12 @@ use quorate_policy::chain::Address;
 use serde_json::value::RawValue;
 use tokio::sync::Mutex;
 
-use crate::{changes::Mention, directory::Directory, rpc::RpcError, unreadable::words};
+use crate::{
+    changes::Mention,
+    directory::{Accounts, Directory},
+    rpc::RpcError,
+    unreadable::words,
+};
 
 /// With two bits set for each address, at most one offset in 250 needs a lookup.
 const BITS_PER_ADDRESS: usize = 32;
@@ -25,7 +30,6 @@ sol! {
 }
 
 type RawAddress = [u8; 20];
-type Accounts = HashMap<Address, String>;
 
 /// The conversions between a family's addresses and their form in contracts.
 #[derive(Clone, Copy)]
@@ -39,9 +43,9 @@ struct AddressFilter(Vec<u64>);
 
 impl AddressFilter {
     fn of(accounts: &Accounts, codec: AddressCodec) -> Self {
-        let bits = accounts.len().saturating_mul(BITS_PER_ADDRESS).max(MIN_BITS);
+        let bits = accounts.count().saturating_mul(BITS_PER_ADDRESS).max(MIN_BITS);
         let mut filter = Self(vec![0; bits.next_power_of_two() / 64]);
-        for [a, b, c, d, e, f, g, h, ..] in accounts.keys().copied().filter_map(codec.encode) {
+        for [a, b, c, d, e, f, g, h, ..] in accounts.addresses().filter_map(codec.encode) {
             for (index, bit) in [[a, b, c, d], [e, f, g, h]].map(|bytes| filter.position(bytes)) {
                 if let Some(word) = filter.0.get_mut(index) {
                     *word |= bit;

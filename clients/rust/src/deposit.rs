@@ -32,7 +32,8 @@ use crate::{
 /// The deposit addresses of one wallet. They are derived locally, without a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DepositAddresses {
-    key: PublicKey,
+    /// The key at the steps before the index.
+    parent: Child,
     chain: String,
     range: ChildRange,
     /// The highest index that the watcher follows, if it is known.
@@ -44,13 +45,14 @@ impl DepositAddresses {
     ///
     /// # Errors
     /// [`Fix::Malformed`] for an invalid range.
+    #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn new(key: PublicKey, chain: &str, range: &str) -> Result<Self, Error> {
-        Ok(Self {
-            key,
-            chain: chain.to_owned(),
-            range: ChildRange::parse(range).map_err(malformed)?,
-            last_watched: None,
-        })
+        Self::of_range(&key, chain, ChildRange::parse(range).map_err(malformed)?)
+    }
+
+    fn of_range(key: &PublicKey, chain: &str, range: ChildRange) -> Result<Self, Error> {
+        let parent = key.child(&DerivationPath::new(range.parent()).map_err(malformed)?)?;
+        Ok(Self { parent, chain: chain.to_owned(), range, last_watched: None })
     }
 
     /// Returns the indices that the wallet can spend from.
@@ -72,11 +74,12 @@ impl DepositAddresses {
     }
 
     fn child(&self, index: u32) -> Result<Child, Error> {
-        let path = self.range.path_of(index).ok_or_else(|| {
-            let range = &self.range;
-            malformed(format_args!("child {index} is outside the range {range}; check the index"))
-        })?;
-        self.key.child(&DerivationPath::new(path).map_err(malformed)?)
+        let range = &self.range;
+        if !range.indices().contains(&index) {
+            let message = format!("child {index} is outside the range {range}; check the index");
+            return Err(malformed(message));
+        }
+        self.parent.child(&[&[index], range.suffix()].concat())
     }
 }
 
@@ -207,10 +210,10 @@ fn no_range(wallet: &str) -> Error {
 }
 
 fn addresses_of(wallet: &Wallet, range: ChildRange) -> Result<DepositAddresses, Error> {
-    let key = wallet.key.clone().ok_or_else(|| Fix::Unknown {
+    let key = wallet.key.as_ref().ok_or_else(|| Fix::Unknown {
         message: format!("the key of wallet {} is not active", wallet.id),
     })?;
-    Ok(DepositAddresses { key, chain: wallet.chain.clone(), range, last_watched: None })
+    DepositAddresses::of_range(key, &wallet.chain, range)
 }
 
 fn malformed(error: impl fmt::Display) -> Error {

@@ -228,7 +228,7 @@ impl Node {
     ) -> Result<Option<Vec<TxOut>>, RpcError> {
         let read = |endpoint: Endpoint| async move {
             let params = json!([hash.to_string(), 3]);
-            match endpoint.call_within(VERBOSE_BLOCK_TIMEOUT, "getblock", params).await {
+            match endpoint.call_within(VERBOSE_BLOCK_TIMEOUT, "getblock", &params).await {
                 Ok(block) => Ok(VerboseBlock::spent_outputs(block)),
                 // Another node behind a load balancer may have the block.
                 Err(error) if error.class() == ErrorClass::NotFound => Err(error),

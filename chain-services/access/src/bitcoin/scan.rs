@@ -64,7 +64,7 @@ impl Node {
         scripts: &[&Script],
     ) -> Result<ScannedCoins, RpcError> {
         let descriptors = scripts.iter().map(|script| format!("raw({})", script.to_hex_string()));
-        let params = &json!(["start", Vec::from_iter(descriptors)]);
+        let params = &Value::from(vec![Value::from("start"), descriptors.collect()]);
         let scan = |endpoint: Endpoint| async move {
             endpoint.check_identity().await?;
             let reply = scan_when_idle(&endpoint, params).await.map_err(fail_over)?;
@@ -116,7 +116,7 @@ async fn scan_or_abort(
     params: &Value,
     limit: Duration,
 ) -> Result<ScanReply, RpcError> {
-    let scan = endpoint.call_within(SCAN_TIMEOUT.saturating_mul(2), "scantxoutset", params.clone());
+    let scan = endpoint.call_within(SCAN_TIMEOUT.saturating_mul(2), "scantxoutset", params);
     if let Ok(result) = timeout(limit, scan).await {
         return result;
     }

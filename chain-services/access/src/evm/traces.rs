@@ -211,7 +211,7 @@ impl TraceReader {
         }
 
         let (method, params) = source.call(block.number, block.hash);
-        let error = match self.endpoint.call_within::<Box<RawValue>>(TIMEOUT, method, params).await
+        let error = match self.endpoint.call_within::<Box<RawValue>>(TIMEOUT, method, &params).await
         {
             // Behind a load balancer, this call may reach a node that does not have the block yet.
             Ok(answer) if answer.get() == "null" => {

@@ -157,7 +157,7 @@ impl Endpoint {
         method: &str,
         params: Value,
     ) -> Result<T, RpcError> {
-        self.call_within(self.shared.timeout, method, params).await
+        self.call_within(self.shared.timeout, method, &params).await
     }
 
     /// Makes a JSON-RPC call with a timeout of its own, of up to 15 minutes.
@@ -165,10 +165,12 @@ impl Endpoint {
         &self,
         timeout: Duration,
         method: &str,
-        params: Value,
+        params: &Value,
     ) -> Result<T, RpcError> {
-        let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
-        self.parse(&self.request(None, request.to_string(), timeout).await?)
+        // `json!` would copy the parameters, which for a scan take 20 MB.
+        let method = json!(method);
+        let request = format!(r#"{{"id":1,"jsonrpc":"2.0","method":{method},"params":{params}}}"#);
+        self.parse(&self.request(None, request, timeout).await?)
     }
 
     /// Posts JSON to a path below the endpoint's URL.

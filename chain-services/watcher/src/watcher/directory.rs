@@ -7,11 +7,14 @@
 
 use std::{
     collections::{BTreeMap, HashSet},
-    ops::RangeInclusive,
+    num::NonZero,
+    ops::{Range, RangeInclusive},
     sync::Arc,
+    thread,
     time::{Duration, Instant},
 };
 
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 use quorate_chain_access::{configured::Chains, directory::Directory, tokens::known_tokens};
 use quorate_chain_common::database::storage;
@@ -29,7 +32,7 @@ use super::{
     change_bounds::ChangeBounds,
     store::{
         Tx,
-        addresses::{self, DerivedAddress, StoredRange},
+        addresses::{self, AddressBatch, DerivedAddress, StoredRange},
         screening,
     },
 };
@@ -44,6 +47,8 @@ const CHANGE_BRANCHES: [&[u32]; 3] = [&[], &[0], &[1]];
 const CHANGE_LOOKAHEAD: u32 = 1_000;
 /// Addresses are added in multiples of this number, because each addition reloads all of them.
 const DERIVATION_STEP: u32 = 1_000;
+/// The most steps that are stored together. Each commit rewrites pages all over the table.
+const STEPS_PER_TRANSACTION: usize = 100;
 /// The most addresses that are watched in one range.
 const MAX_RANGE: u32 = 4_000_000;
 
@@ -79,6 +84,13 @@ struct AddressRange {
     indices: RangeInclusive<u32>,
     /// The number of addresses that are watched even if none is used.
     minimum: u32,
+}
+
+/// A range as it is stored, and the number of addresses that it should have.
+struct OpenRange {
+    range: Arc<AddressRange>,
+    stored: StoredRange,
+    wanted: u32,
 }
 
 impl AddressRange {
@@ -144,21 +156,32 @@ impl AddressRange {
         used.saturating_add(lookahead).max(self.minimum).min(self.size()).min(MAX_RANGE)
     }
 
-    fn derive(&self, position: u32) -> Option<DerivedAddress> {
+    fn derive(&self, positions: Range<u32>) -> Vec<DerivedAddress> {
+        let Ok(path) = DerivationPath::new(self.parent.as_slice()) else { return Vec::new() };
+        let Ok(parent) = self.key.child(&path) else { return Vec::new() };
+
         let id = &self.wallet.id;
-        let index = self.indices.start().checked_add(position)?;
-        let (path, account) = match &self.kind {
-            RangeKind::Main => (self.parent.clone(), id.clone()),
-            RangeKind::Deposit(children) => (children.path_of(index)?, format!("{id}/{index}")),
-            RangeKind::Change => ([self.parent.as_slice(), &[index]].concat(), id.clone()),
+        let derive = |position| {
+            let index = self.indices.start().checked_add(position)?;
+            let (steps, account) = match &self.kind {
+                RangeKind::Main => (Vec::new(), id.clone()),
+                RangeKind::Deposit(children) => {
+                    ([&[index], children.suffix()].concat(), format!("{id}/{index}"))
+                }
+                RangeKind::Change => (vec![index], id.clone()),
+            };
+            let address = parent.child(&steps).ok()?.address(&self.wallet.chain).ok()?;
+            Some(DerivedAddress { position, address, account })
         };
-        let path = DerivationPath::new(path).ok()?;
-        let address = self.key.address(&self.wallet.chain, &path).ok()?;
-        Some(DerivedAddress { position, address, account })
+        positions.filter_map(derive).collect()
     }
 
-    /// Stores the missing addresses. Returns whether there were any.
-    async fn extend(self: &Arc<Self>, watcher: &Watcher, chain: Chain) -> Result<bool, StepError> {
+    /// Finds or creates the range in the journal.
+    async fn open(
+        self: Arc<Self>,
+        watcher: &Watcher,
+        chain: Chain,
+    ) -> Result<OpenRange, StepError> {
         let database = &watcher.database;
         let name = self.name();
         let key_id = self.wallet.key_id;
@@ -167,7 +190,8 @@ impl AddressRange {
         let open = move |tx: &Tx<'_>| {
             addresses::open_range(tx, chain, &name, key_id, is_change, lookahead)
         };
-        let StoredRange { id, derived, used } = database.transact(open).await?;
+        let stored = database.transact(open).await?;
+        let StoredRange { id, derived, used } = stored;
 
         let wanted = self.wanted(used, lookahead);
         if wanted.saturating_sub(derived) > DERIVATION_STEP {
@@ -183,34 +207,81 @@ impl AddressRange {
         if derived < wanted.min(self.minimum) {
             database.transact(move |tx| addresses::require_scan(tx, id)).await?;
         }
+        Ok(OpenRange { range: self, stored, wanted })
+    }
+}
 
-        let mut start = derived;
-        while start < wanted {
-            let end = start.saturating_add(DERIVATION_STEP).min(wanted);
-            let range = Arc::clone(self);
-            let derive = move || Vec::from_iter((start..end).filter_map(|at| range.derive(at)));
-            let found = tokio::task::spawn_blocking(derive).await.map_err(storage)?;
-            database.transact(move |tx| addresses::add(tx, chain, id, end, &found)).await?;
-            start = end;
-        }
+impl OpenRange {
+    /// Iterates over the positions of the missing addresses, one step at a time.
+    fn missing(&self) -> impl Iterator<Item = Range<u32>> {
+        let starts = (self.stored.derived..self.wanted).step_by(DERIVATION_STEP as usize);
+        starts.map(|start| start..start.saturating_add(DERIVATION_STEP).min(self.wanted))
+    }
 
-        if wanted == self.size() {
+    /// Records that the wanted addresses are stored.
+    async fn finish(self, watcher: &Watcher, chain: Chain) -> Result<(), StepError> {
+        let Self { range, stored: StoredRange { id, derived, used }, wanted } = self;
+        let database = &watcher.database;
+        if wanted == range.size() {
             // Only a new policy can add further addresses, and those may have been paid already.
             database.transact(move |tx| addresses::require_scan(tx, id)).await?;
         } else if derived < wanted {
             database.transact(move |tx| addresses::require_no_scan(tx, id, used)).await?;
         }
 
-        if matches!(self.kind, RangeKind::Deposit(_)) {
-            let wallet = self.wallet.id.clone();
+        if matches!(range.kind, RangeKind::Deposit(_)) {
+            let wallet = range.wallet.id.clone();
             let last_position = derived.max(wanted).saturating_sub(1);
-            let highest = self.indices.start().saturating_add(last_position);
+            let highest = range.indices.start().saturating_add(last_position);
             database
                 .transact(move |tx| addresses::set_highest_child(tx, chain, &wallet, highest))
                 .await?;
         }
-        Ok(derived < wanted)
+        Ok(())
     }
+}
+
+/// Stores the missing addresses of a chain's ranges. Returns whether there were any.
+async fn extend(
+    watcher: &Watcher,
+    chain: Chain,
+    ranges: &[Arc<AddressRange>],
+) -> Result<bool, StepError> {
+    let mut opened = Vec::new();
+    let mut growing = HashSet::new();
+    let mut steps = Vec::new();
+    for range in ranges {
+        // It shares its addresses with an earlier range, so the next call adds what is left.
+        if growing.contains(&range.name()) {
+            continue;
+        }
+
+        let open = Arc::clone(range).open(watcher, chain).await?;
+        for positions in open.missing() {
+            growing.insert(range.name());
+            steps.push((Arc::clone(range), open.stored.id, positions));
+        }
+        opened.push(open);
+    }
+
+    let derive = |(range, id, positions): (Arc<AddressRange>, i64, Range<u32>)| {
+        tokio::task::spawn_blocking(move || AddressBatch {
+            range: id,
+            derived: positions.end,
+            addresses: range.derive(positions),
+        })
+    };
+    let threads = thread::available_parallelism().map_or(1, NonZero::get);
+    let batches = stream::iter(steps).map(derive).buffered(threads);
+    let mut groups = batches.try_chunks(STEPS_PER_TRANSACTION);
+    while let Some(group) = groups.try_next().await.map_err(storage)? {
+        watcher.database.transact(move |tx| addresses::add(tx, chain, &group)).await?;
+    }
+
+    for open in opened {
+        open.finish(watcher, chain).await?;
+    }
+    Ok(!growing.is_empty())
 }
 
 /// Removes the key of each wallet that was first seen with another one. Its deposit addresses have
@@ -326,18 +397,19 @@ impl Refresher {
         let policy = watcher.cluster.policy();
         let name = chain.to_string();
 
+        let mut ranges = Vec::new();
+        for wallet in self.wallets.iter().filter(|wallet| wallet.chain == name) {
+            let bound = self.change_bounds.of(wallet);
+            let of_wallet = AddressRange::all_of(&policy, wallet, chain, bound);
+            ranges.extend(of_wallet.into_iter().map(Arc::new));
+        }
+
         // Loading all addresses is slow, so they are kept unless some are added.
         let mut unchanged_accounts =
             watcher.directories.get(chain).map(|directory| Arc::clone(&directory.accounts));
-        for wallet in self.wallets.iter().filter(|wallet| wallet.chain == name) {
-            for range in AddressRange::all_of(&policy, wallet, chain, self.change_bounds.of(wallet))
-            {
-                let range = Arc::new(range);
-                // Recovered rows show the new addresses to be used, and so call for more.
-                while range.extend(watcher, chain).await? {
-                    unchanged_accounts = None;
-                }
-            }
+        // Recovered rows show the new addresses to be used, and so call for more.
+        while extend(watcher, chain, &ranges).await? {
+            unchanged_accounts = None;
         }
 
         let ignored = watcher.settings.ignored_wallets.clone();
@@ -357,7 +429,7 @@ impl Refresher {
         };
 
         let directory = watcher.database.transact(load).await?;
-        watcher.metrics.set_addresses(chain, directory.accounts.len());
+        watcher.metrics.set_addresses(chain, directory.accounts.count());
         watcher.directories.0.lock().insert(chain, Arc::new(directory));
         Ok(())
     }

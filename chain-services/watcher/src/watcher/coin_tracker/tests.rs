@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::watcher::store::{
     self, Tx,
-    addresses::{self, DerivedAddress},
+    addresses::{self, AddressBatch, DerivedAddress},
     followers,
 };
 
@@ -41,7 +41,7 @@ async fn watch_addresses(
                 address: address(n).to_string(),
                 account: account.to_owned(),
             });
-        addresses::add(tx, CHAIN, range, 3, &all)?;
+        addresses::add(tx, CHAIN, &[AddressBatch { range, derived: 3, addresses: all.into() }])?;
         Ok((follower, addresses::load(tx, CHAIN, &BTreeSet::new())?))
     };
     let (follower, accounts) = database.transact(fill).await.unwrap();

@@ -8,9 +8,12 @@
 //! Each such batch of addresses gets the next *scan number*. One number then tells which addresses
 //! an endpoint has scanned.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use quorate_chain_access::driver::Digest;
+use quorate_chain_access::{directory::Accounts, driver::Digest};
 use quorate_chain_common::database::storage;
 use quorate_policy::{
     chain::{Address, Asset, Chain},
@@ -19,7 +22,7 @@ use quorate_policy::{
 
 use super::{
     NO_VALUES, Stored, Tx, coverage, execute, execute_changes, exists, named, query_all, query_one,
-    query_value, query_values, screening, unsigned,
+    query_value, query_values, screening, sql::prepare, unsigned,
 };
 
 /// The most wallets of one chain whose watched range each page repeats.
@@ -42,6 +45,15 @@ pub(crate) struct DerivedAddress {
     pub(crate) address: String,
     /// Its wallet selector.
     pub(crate) account: String,
+}
+
+/// Consecutive new addresses of a range.
+#[derive(Debug)]
+pub(crate) struct AddressBatch {
+    pub(crate) range: i64,
+    /// The number of addresses that the range has with them.
+    pub(crate) derived: u32,
+    pub(crate) addresses: Vec<DerivedAddress>,
 }
 
 /// The time of a deposit, relative to the start of watching its address.
@@ -94,42 +106,51 @@ pub(crate) fn last_scan(tx: &Tx<'_>, chain: Chain) -> Stored<u64> {
     Ok(query_value(tx, select, named![chain])?.map_or(0, unsigned))
 }
 
-/// Stores further addresses of a range, which then has `derived` of them.
-pub(crate) fn add(
-    tx: &Tx<'_>,
-    chain: Chain,
-    range: i64,
-    derived: u32,
-    addresses: &[DerivedAddress],
-) -> Stored<()> {
-    let scan = assign_scan_number(tx, range)?;
-
-    // An address that is stored as a possible change address may turn out to be a deposit address.
-    // It then moves to this range.
-    let insert = "INSERT INTO address \
-        VALUES (:chain, :address, :account, :range, :position, :scan) \
-        ON CONFLICT DO UPDATE SET account = :account, range_id = :range, position = :position \
-            WHERE (SELECT is_change FROM address_range WHERE id = address.range_id)";
+/// Stores further addresses of a chain's ranges.
+pub(crate) fn add(tx: &Tx<'_>, chain: Chain, batches: &[AddressBatch]) -> Stored<()> {
     let chain_name = chain.to_string();
-    for DerivedAddress { position, address, account } in addresses {
-        execute(tx, insert, named![chain = chain_name, address, account, range, position, scan])?;
+    let insert = |derived: &DerivedAddress, range: i64, scan: i64| {
+        let DerivedAddress { position, address, account } = derived;
+        // An address that is stored as a possible change address may turn out to be a deposit
+        // address. It then moves to this range.
+        let insert = "INSERT INTO address \
+            VALUES (:chain, :address, :account, :range, :position, :scan) \
+            ON CONFLICT DO UPDATE SET account = :account, range_id = :range, position = :position \
+                WHERE (SELECT is_change FROM address_range WHERE id = address.range_id)";
+        execute(tx, insert, named![chain = chain_name, address, account, range, position, scan])
+    };
+    let has_entries = exists(tx, "SELECT 1 FROM entry WHERE chain = :chain", named![chain])?;
 
-        // After a recovery, the books know of deposits to addresses that are not derived yet.
-        let booked = "SELECT 1 FROM entry WHERE chain = :chain AND address = :address";
-        if exists(tx, booked, named![chain = chain_name, address])? {
-            mark_used(tx, chain, address, DepositAge::Old)?;
+    let mut unused = Vec::new();
+    for &AddressBatch { range, derived, ref addresses } in batches {
+        let scan = assign_scan_number(tx, range)?;
+        for new in addresses {
+            let address = &new.address;
+            // After a recovery, the books know of deposits to addresses that are not derived yet.
+            let booked = "SELECT 1 FROM entry WHERE chain = :chain AND address = :address";
+            if has_entries && exists(tx, booked, named![chain = chain_name, address])? {
+                insert(new, range, scan)?;
+                mark_used(tx, chain, address, DepositAge::Old)?;
+            } else {
+                unused.push((new, range, scan));
+            }
+
+            // A range's first address, such as the main one, is what a sender of dust would imitate.
+            if new.position == 0 {
+                screening::add_recipient(tx, chain, address)?;
+            }
         }
 
-        // A range's first address, such as the main one, is what a sender of dust would imitate.
-        if *position == 0 {
-            screening::add_recipient(tx, chain, address)?;
-        }
+        let first = addresses.first().map_or(derived, |address| address.position);
+        coverage::start_positions(tx, chain, range, first..derived)?;
+        let update = "UPDATE address_range SET derived = :derived WHERE id = :range";
+        execute(tx, update, named![range, derived])?;
     }
 
-    let first = addresses.first().map_or(derived, |address| address.position);
-    coverage::start_positions(tx, chain, range, first..derived)?;
-    let update = "UPDATE address_range SET derived = :derived WHERE id = :range";
-    execute(tx, update, named![range, derived])
+    // In the table's order, each page is written once. The sort is stable, because an address that
+    // is in two ranges must reach them in the order of the batches.
+    unused.sort_by_key(|&(new, ..)| &new.address);
+    unused.into_iter().try_for_each(|(new, range, scan)| insert(new, range, scan))
 }
 
 /// Returns the scan number for a range's next addresses: a new one, or zero if they need no scan.
@@ -189,17 +210,27 @@ pub(crate) fn load(
     tx: &Tx<'_>,
     chain: Chain,
     ignored_wallets: &BTreeSet<String>,
-) -> Stored<HashMap<Address, String>> {
+) -> Stored<Accounts> {
     let select = "SELECT address, account FROM address WHERE chain = :chain";
-    let stored: Vec<(String, String)> = query_all(tx, select, named![chain])?;
+    let values = named![chain];
+    let mut statement = prepare(tx, select, values)?;
 
-    let mut accounts = HashMap::new();
-    for (address, account) in stored {
-        if !ignored_wallets.contains(wallet_id(&account)) {
-            accounts.insert(Address::parse(&address).map_err(storage)?, account);
+    // All change addresses of a wallet share one copy of its id.
+    let mut wallets = BTreeMap::new();
+    let read = |row: &rusqlite::Row<'_>| -> Stored<Option<(Address, Arc<str>)>> {
+        let (address, account): (String, String) = row.try_into()?;
+        let wallet = wallet_id(&account);
+        if ignored_wallets.contains(wallet) {
+            return Ok(None);
         }
-    }
-    Ok(accounts)
+
+        let mut selector = Arc::from(account.as_str());
+        if wallet == account {
+            selector = Arc::clone(wallets.entry(account).or_insert(selector));
+        }
+        Ok(Some((Address::parse(&address).map_err(storage)?, selector)))
+    };
+    statement.query_and_then(values.pairs, read)?.filter_map(Result::transpose).collect()
 }
 
 /// Returns each wallet's highest watched deposit index.

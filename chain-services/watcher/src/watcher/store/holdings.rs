@@ -50,13 +50,13 @@ impl Holding {
         block: &LedgerBlock,
         amount: SignedAmount,
     ) -> Option<Row> {
-        let account = directory.accounts.get(&self.address)?;
+        let account = directory.accounts.get(self.address)?;
 
         let mut row = Row::default();
         row.chain = directory.chain.to_string();
         row.block = block.height;
         row.time_ms = block.time_ms.min(MAX_TIME_MS);
-        row.wallet.clone_from(account);
+        account.clone_into(&mut row.wallet);
         row.address = self.address.to_string();
         row.asset = self.asset.to_string();
         row.amount = amount;

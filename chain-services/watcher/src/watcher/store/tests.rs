@@ -15,7 +15,7 @@ use quorate_policy::{
 
 use super::{
     MovementState,
-    addresses::{DepositAge, DerivedAddress, StoredRange},
+    addresses::{AddressBatch, DepositAge, DerivedAddress, StoredRange},
     followers::FollowerContext,
     outflows::Finding,
     request_index::IndexedRequest,
@@ -44,7 +44,7 @@ fn with_journal(test: impl FnOnce(&Journal<'_>)) {
     let endpoints = ["honest", "liar"].map(|name| (CHAIN, name.to_owned()));
     assert_eq!(followers::register(&tx, &endpoints).unwrap(), [HONEST, LIAR]);
     let range = addresses::open_range(&tx, CHAIN, "main", KEY, false, 1).unwrap().id;
-    addresses::add(&tx, CHAIN, range, 1, &[derived(0, OWN.to_string())]).unwrap();
+    addresses::add(&tx, CHAIN, &[batch(range, 0, OWN.to_string())]).unwrap();
     let policy = include_bytes!("../../../../../examples/policies/tiers.toml");
     let directory = Directory {
         chain: CHAIN,
@@ -58,8 +58,9 @@ fn with_journal(test: impl FnOnce(&Journal<'_>)) {
     test(&Journal { tx, directory });
 }
 
-fn derived(position: u32, address: String) -> DerivedAddress {
-    DerivedAddress { position, address, account: "hot".to_owned() }
+fn batch(range: i64, position: u32, address: String) -> AddressBatch {
+    let addresses = vec![DerivedAddress { position, address, account: "hot".to_owned() }];
+    AddressBatch { range, derived: position.saturating_add(1), addresses }
 }
 
 fn movement(kind: MovementKind, transaction: &str) -> Movement {
@@ -289,8 +290,7 @@ fn addresses_that_may_have_old_coins_are_scanned() {
         let extend = |byte: u8, lookahead, old_coin_meanwhile: Option<u8>| {
             let StoredRange { id: range, used, .. } =
                 addresses::open_range(tx, CHAIN, "main", KEY, false, lookahead).unwrap();
-            let added = [derived(byte.into(), text(byte))];
-            addresses::add(tx, CHAIN, range, byte.into(), &added).unwrap();
+            addresses::add(tx, CHAIN, &[batch(range, byte.into(), text(byte))]).unwrap();
             if let Some(byte) = old_coin_meanwhile {
                 addresses::mark_used(tx, CHAIN, &text(byte), DepositAge::Old).unwrap();
             }
@@ -605,4 +605,28 @@ fn a_released_journal_keeps_its_position_and_gains_stalls_and_scans() {
     stalls::save(&tx, &[1].into()).unwrap();
     approvals::save(&tx, CHAIN, &[(("old".into(), [1; 20]), Default::default())].into()).unwrap();
     assert_eq!([start("old"), start("new")], [(7, 1, 1), (7, 0, 0)]);
+}
+
+#[test]
+fn new_addresses_are_written_in_order_and_a_deposit_range_keeps_its_own() {
+    with_journal(|Journal { tx, .. }| {
+        tx.execute_batch(
+            "CREATE TEMP TABLE written (address TEXT); \
+             CREATE TEMP TRIGGER log AFTER INSERT ON address \
+             BEGIN INSERT INTO written VALUES (new.address); END",
+        )
+        .unwrap();
+        let open = |name, is_change| addresses::open_range(tx, CHAIN, name, KEY, is_change, 9);
+        let deposit = open("deposit", false).unwrap().id;
+        let change = open("change", true).unwrap().id;
+        let batches = [(deposit, "c"), (change, "c"), (change, "b"), (change, "a"), (deposit, "b")]
+            .map(|(range, address)| batch(range, 1, address.to_owned()));
+
+        addresses::add(tx, CHAIN, &batches).unwrap();
+
+        let select = "SELECT address, range_id FROM written CROSS JOIN address USING (address) \
+            ORDER BY written.rowid";
+        let written: Vec<(String, i64)> = query_all(tx, select, NO_VALUES).unwrap();
+        assert_eq!(written, [("a".into(), change), ("b".into(), deposit), ("c".into(), deposit)]);
+    });
 }

@@ -40,7 +40,7 @@ fn a_traced_loss_raises_an_alert_whoever_sent_the_transaction() {
     let directory = Directory {
         chain: CHAIN,
         quorum: 1,
-        accounts: Arc::new([(MAIN, "hot".to_owned()), (DELEGATED, "hot/7".to_owned())].into()),
+        accounts: Arc::new([(MAIN, "hot"), (DELEGATED, "hot/7")].into_iter().collect()),
         tokens: BTreeSet::new(),
         last_scan: 1,
         policy: Arc::new(Document::parse(policy).unwrap()),

@@ -36,7 +36,7 @@ impl<'a> Books<'a> {
         let directory = Directory {
             chain,
             quorum: 2,
-            accounts: Arc::new([(OWN, "hot".to_owned()), (CHILD, "hot/7".to_owned())].into()),
+            accounts: Arc::new([(OWN, "hot"), (CHILD, "hot/7")].into_iter().collect()),
             tokens: BTreeSet::new(),
             last_scan: 1,
             policy: Arc::new(Document::parse(policy).unwrap()),

@@ -10,7 +10,8 @@ const TOKEN: Asset = Asset::Erc20([5; 20]);
 
 fn open(connection: &mut Connection, chain: Chain) -> Books<'_> {
     let mut books = Books::open(connection, chain);
-    Arc::make_mut(&mut books.directory.accounts).insert(OTHER_CHILD, "hot/8".to_owned());
+    let accounts = [(OWN, "hot"), (CHILD, "hot/7"), (OTHER_CHILD, "hot/8")];
+    books.directory.accounts = Arc::new(accounts.into_iter().collect());
     books
 }
 
