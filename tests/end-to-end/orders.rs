@@ -262,3 +262,28 @@ async fn a_refresh_renews_the_pair_setups_once_whichever_key_is_named_first() {
     let generations = poll(generations, |generations| !generations.contains(&1)).await;
     assert_eq!(generations, [2; 6]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_operation_is_followed_across_a_restart_of_the_coordinator() {
+    let (mut cluster, _dir) = start_cluster().await;
+    let dir = cluster.layout().root().to_owned();
+    cluster.create_key("hot").await.expect("a key");
+    let (_, waiting, _) = run_documented(&dir, &format!("key refresh hot {}", person("alice")));
+    let order = waiting["order"].as_str().expect("hex");
+    let id = hex::decode(order).expect("hex").try_into().expect("an id");
+
+    let operator = cluster.client("operator").await.expect("a client");
+    let (sender, mut updates) = tokio::sync::mpsc::unbounded_channel();
+    let report = move |_: &_| sender.send(()).expect("a receiver");
+    let watching = tokio::spawn(async move { operator.watch_order(id, report).await });
+    updates.recv().await.expect("the first status");
+
+    cluster.crash_coordinator().expect("stops");
+    cluster.start_coordinator().expect("starts");
+    cluster.connected(3).await.expect("connects");
+    let (code, reply, _) =
+        run_documented(&dir, &format!("proposal sign {order} {}", person("bob")));
+    assert_eq!(code, 0, "{reply}");
+
+    assert_eq!(watching.await.expect("a task").expect("a status").state, "done");
+}

@@ -46,6 +46,12 @@ impl Fail {
         self
     }
 
+    /// Replaces the suggested next step if the cause is temporary.
+    #[must_use]
+    pub(crate) fn hint_if_unavailable(self, hint: impl fmt::Display) -> Self {
+        if self.exit == Exit::Unavailable { self.hint(hint) } else { self }
+    }
+
     /// Creates a failure for an unreadable file.
     #[must_use]
     pub fn read(path: &Path, error: &io::Error) -> Self {

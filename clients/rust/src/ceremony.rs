@@ -6,7 +6,7 @@
 //! independently. A signer must review [`KeyOperation::lines`] as computed locally, never text from the
 //! coordinator.
 
-use std::{collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt, time::Duration};
 
 use quorate_policy::{
     cluster::ClusterFile,
@@ -16,19 +16,24 @@ use quorate_policy::{
 use quorate_proto::{
     convert::reshare::{self, PlanError},
     keys::PublicKeyPackage,
-    states::{CeremonyStage, KeyStatus, Stateful as _},
+    states::{CeremonyStage, KeyStatus, OperationState, Stateful as _},
     v1,
 };
+use tokio::time::{Instant, sleep};
 
 use crate::{
     admin::encode,
     connect::Client,
     error::{Error, Fix},
+    requests::PAUSES,
 };
 
 /// The number of attempts that a drafted operation allows, so that a stuck attempt can be retried
 /// without new signatures.
 pub const ATTEMPTS: u32 = 4;
+
+/// The time that a coordinator gets to come back while a key operation is watched.
+const RESTART_TIME: Duration = Duration::from_secs(60);
 
 /// The parameters of a refresh or reshare of keys that share one committee.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -191,11 +196,8 @@ impl Client {
 
         match last {
             Some(progress) if progress.is(CeremonyStage::Active) => Ok(progress),
-            Some(progress) => Err(Error::wrong_answer(format_args!(
-                "key generation ended at stage {}",
-                progress.stage
-            ))),
-            None => Err(Error::wrong_answer("key generation reported no progress")),
+            // A coordinator closes its streams when it stops.
+            _ => Err(Error::unreachable(self.address(), "the progress stream closed early")),
         }
     }
 
@@ -240,12 +242,41 @@ impl Client {
     }
 
     /// Watches a key operation until it ends, and reports every change. The first update lists all
-    /// keys; later updates list only those that changed.
+    /// keys; later updates list only those that changed. If the coordinator stops, this reconnects
+    /// for a minute, and then gets all keys again.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] if there is no such operation. The outcome of the operation is in the
-    /// returned status.
+    /// [`Fix::Unknown`] if there is no such operation. [`Error::Retry`] if the coordinator stays
+    /// away, which does not end the operation. Its outcome is in the returned status.
     pub async fn watch_order(
+        &self,
+        request: [u8; 32],
+        mut on_update: impl FnMut(&v1::OrderStatus),
+    ) -> Result<v1::OrderStatus, Error> {
+        let mut lost_at = None;
+        let mut pause = PAUSES.first();
+        loop {
+            let mut has_update = false;
+            let report = |status: &v1::OrderStatus| {
+                has_update = true;
+                on_update(status);
+            };
+            let outcome = self.follow_order(request, report).await;
+            if has_update {
+                lost_at = Some(Instant::now());
+            }
+
+            let may_return = lost_at.is_some_and(|at| at.elapsed() < RESTART_TIME);
+            match outcome {
+                Err(Error::Retry(_)) if may_return => sleep(pause).await,
+                end => return end,
+            }
+            pause = PAUSES.after(pause);
+        }
+    }
+
+    /// Reads one status stream until the key operation ends.
+    async fn follow_order(
         &self,
         request: [u8; 32],
         mut on_update: impl FnMut(&v1::OrderStatus),
@@ -253,12 +284,13 @@ impl Client {
         let mut stream = self
             .call_operator(|mut api| async move { api.watch_order(query(request)).await })
             .await?;
-        let mut last = None;
         while let Some(status) = stream.message().await.map_err(|s| self.status_error(&s))? {
             on_update(&status);
-            last = Some(status);
+            if !status.is(OperationState::Waiting) && !status.is(OperationState::Running) {
+                return Ok(status);
+            }
         }
-        last.ok_or_else(|| Error::wrong_answer("the key operation reported no status"))
+        Err(Error::unreachable(self.address(), "the status stream closed early"))
     }
 
     /// Lists key operations, newest first. `ended` includes finished ones.

@@ -221,7 +221,9 @@ impl Error {
             Self::Retry(Retry::OutcomeUnknown { .. }) => {
                 "remove the cause, then repeat the call with the same idempotency key"
             }
-            Self::Retry(_) => "retry later; resubmit a payment as exactly the same bytes",
+            Self::Retry(_) => {
+                "retry later, with the same signed bytes or idempotency key if the call has any; it may have taken effect"
+            }
             Self::Stop(_) => "do not retry; keep the logs and investigate",
         }
     }

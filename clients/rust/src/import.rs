@@ -27,7 +27,8 @@ impl Client {
         let mut stream =
             self.call_operator(|mut api| async move { api.create_key(request).await }).await?;
         let first = stream.message().await.map_err(|status| self.status_error(&status))?;
-        let first = first.ok_or_else(|| Error::wrong_answer("the import reported no progress"))?;
+        let closed = || Error::unreachable(self.address(), "the progress stream closed early");
+        let first = first.ok_or_else(closed)?;
         if let Some(failure) = &first.failure {
             return Err(Error::from_failure(failure));
         }

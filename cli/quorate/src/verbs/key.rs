@@ -40,8 +40,8 @@ use crate::{
 
 pub(crate) async fn run(context: &Context, command: KeyCommand) -> Result<Reply, Fail> {
     match command {
-        KeyCommand::Create(args) => create(context, &args).await,
-        KeyCommand::Import(args) => import::run(context, &args).await,
+        KeyCommand::Create(args) => create(context, &args).await.map_err(may_exist),
+        KeyCommand::Import(args) => import::run(context, &args).await.map_err(may_exist),
         KeyCommand::List => list(context).await,
         KeyCommand::Show(args) => show(context, &args).await,
         KeyCommand::Address(args) => match &args.key {
@@ -66,6 +66,13 @@ pub(crate) async fn run(context: &Context, command: KeyCommand) -> Result<Reply,
             order::place(context, &client, &KeyOperation::Retire(retirement), &args.order).await
         }
     }
+}
+
+/// Says what to do after a key generation or an import whose outcome is unknown.
+fn may_exist(fail: Fail) -> Fail {
+    fail.hint_if_unavailable(
+        "see `quorate key list`; repeat the command if the key is missing or aborted",
+    )
 }
 
 async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> {
@@ -412,24 +419,26 @@ async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result
     };
 
     let watched = WatchOnlyWallet::new(&key, &chains, &path);
-    let paths = match args.count {
-        Some(count) => (0..count)
-            .map(|index| keys::path(&format!("{path}/{index}")))
-            .collect::<Result<Vec<_>, _>>()?,
-        None => vec![path.clone()],
-    };
-
+    let parent = key.child(&path)?;
     let mut human = String::new();
     let mut rows = Vec::new();
-    for path in &paths {
-        let child = key.child(path)?;
-        for ChainAddress { chain, address } in addresses(&child, &chains)? {
-            human.push_str(&format!("{address}  {path}  {chain}\n"));
-            rows.push(json!({
-                "path": path.to_string(), "chain": chain, "address": address,
-                "public_key": hex::encode(child.public_key()),
-            }));
+    let mut add = |child: &Child| -> Result<(), Fail> {
+        let path = child.path();
+        for ChainAddress { chain, address } in addresses(child, &chains)? {
+            if context.output.is_json() {
+                rows.push(json!({
+                    "path": path.to_string(), "chain": chain, "address": address,
+                    "public_key": hex::encode(child.public_key()),
+                }));
+            } else {
+                human.push_str(&format!("{address}  {path}  {chain}\n"));
+            }
         }
+        Ok(())
+    };
+    match args.count {
+        Some(count) => (0..count).try_for_each(|index| add(&parent.child(&[index])?))?,
+        None => add(&parent)?,
     }
 
     // On standard error, so that every line of standard output is an address.
@@ -439,10 +448,10 @@ async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result
     }
 
     let json = json!({
-        "key": info.name, "key_id": hex::encode(&info.key_id), "addresses": rows,
+        "key": info.name, "key_id": hex::encode(&info.key_id),
         "confirmed": true, "descriptors": watched.json(), "fit_for_funds": source.funding.is_fit,
     });
-    Ok(Reply::new(human, json))
+    Ok(Reply::new(human, json).field("addresses", rows.into()))
 }
 
 /// Lists the holders by their index in the cluster file, and marks those that cannot sign.

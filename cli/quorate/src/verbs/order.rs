@@ -9,7 +9,7 @@ use std::{
     path::Path,
 };
 
-use quorate_client::{Client, ceremony};
+use quorate_client::{Client, Error, ceremony};
 use quorate_policy::{
     governance::KeyOperation,
     statement::{SignedStatement, Statement},
@@ -180,8 +180,7 @@ async fn show_and_sign(
         return write_statement(path, &signed, operation);
     }
 
-    let order = client.submit_order(&[*signed], false).await?;
-    follow(context, client, order, !args.no_wait).await
+    submit(context, client, &[*signed], false, args.no_wait).await
 }
 
 /// Returns the body that was signed with ssh-keygen, or else a new statement.
@@ -255,7 +254,8 @@ pub(super) async fn sign_file(
     show_and_sign(context, &client, &operation, args, KeyOperation::eq).await
 }
 
-/// Submits the statements of one order that were signed elsewhere.
+/// Submits statements of one order, and waits for it to finish if it runs. An order that still
+/// needs signatures is only reported.
 pub(super) async fn submit(
     context: &Context,
     client: &Client,
@@ -263,21 +263,17 @@ pub(super) async fn submit(
     dry_run: bool,
     no_wait: bool,
 ) -> Result<Reply, Fail> {
-    let order = client.submit_order(statements, dry_run).await?;
-    follow(context, client, order, !no_wait && !dry_run).await
-}
-
-/// Waits for a running order to finish; an order that still needs signatures is only reported.
-async fn follow(
-    context: &Context,
-    client: &Client,
-    order: OrderStatus,
-    wait: bool,
-) -> Result<Reply, Fail> {
-    if !wait || !order.is(OperationState::Running) {
+    let order = client.submit_order(statements, dry_run).await.map_err(may_be_accepted)?;
+    if no_wait || dry_run || !order.is(OperationState::Running) {
         return Ok(status_reply(&order));
     }
     report_progress(context, client, order).await
+}
+
+fn may_be_accepted(error: Error) -> Fail {
+    Fail::from(error).hint_if_unavailable(
+        "see `quorate proposal list --ended`; repeat the command if the operation is missing or lacks your signature",
+    )
 }
 
 /// Reports every change of an order until it finishes: as one updating line on a terminal,
@@ -315,7 +311,13 @@ async fn report_progress(
                 }
             }
         })
-        .await?;
+        .await
+        .map_err(|error| {
+            let id = hex::encode(&order.request_id);
+            Fail::from(error).hint_if_unavailable(format_args!(
+                "the operation is not cancelled; follow it with `quorate proposal watch {id:.16}`"
+            ))
+        })?;
 
     drop(progress);
     end.keys = keys;
