@@ -317,6 +317,8 @@ pub struct Store {
     // Declared first, so that the last write ends before the lock is released.
     runner: Runner,
     access: Access,
+    /// Kept from one batch of the payment index to the next.
+    indexed_policy: Arc<search::LastPolicy>,
 }
 
 /// The way in which a coordinator keeps clear of others that could use its database.

@@ -632,3 +632,37 @@ fn an_explorer_needs_a_chain_and_a_web_address() {
         assert_eq!(problems(line), 1, "{line}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_list_of_wanted_transfers_omits_the_rest_of_the_history() {
+    let (cluster, running) = start("");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let _nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let mut sent = Vec::new();
+    for (number, key) in (1..).zip(["May-07/a", "june/a", "june/b", "july/a"]) {
+        let intent = client.intent(number, u64::from(number) * 1_000);
+        let status = client.send(Intent { idempotency_key: key.into(), ..intent }).await;
+        sent.push(status.expect("accepted"));
+    }
+
+    let keys = async |wanted| {
+        let query = v1::ListTransfersQuery { wanted, ..Default::default() };
+        let list = client.transfers().list_transfers(query).await.expect("answers").into_inner();
+        Vec::from_iter(list.transfers.into_iter().map(|status| status.idempotency_key))
+    };
+    let payment = |amount: &str| v1::TransferMatch {
+        recipient: sent[0].recipient.clone(),
+        amount: amount.into(),
+        ..Default::default()
+    };
+    let batch = |words: &str| v1::TransferMatch { words: words.into(), ..Default::default() };
+    assert_eq!(keys(vec![payment("2000")]).await, ["june/a"]);
+    assert_eq!(keys(vec![payment("4000"), batch("May-07")]).await, ["july/a", "May-07/a"]);
+    assert!(keys(vec![payment("5")]).await.is_empty());
+
+    // Nothing is omitted where the index cannot tell.
+    for wanted in [vec![], vec![batch("-")], vec![payment("x")], vec![payment("5"); 33]] {
+        assert_eq!(keys(wanted).await.len(), 4);
+    }
+}

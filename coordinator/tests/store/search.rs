@@ -361,6 +361,22 @@ async fn a_partial_page_is_flagged_and_loses_nothing() {
     assert_eq!(pages(store, search).await, (vec![1], 0), "a rare condition drives the scan");
 }
 
+#[tokio::test]
+async fn the_index_reads_a_policy_once_for_all_batches() {
+    let backend = SqliteBackend::new();
+    let store = &*open(&backend).await;
+    submit(store, request(0, "hot-sol", "", &[coins(10, 1)]), wait(), 0).await;
+    index(store).await;
+
+    // A second read of the policy would leave the next payment undecoded.
+    let database = rusqlite::Connection::open(backend.path()).expect("opens");
+    database.execute("UPDATE policy SET install = x''", []).expect("stored");
+    submit(store, request(1, "hot-sol", "", &[coins(10, 1)]), wait(), 1).await;
+    index(store).await;
+
+    assert_eq!(pages(store, asking(|s| s.recipient = Some(payee(10)))).await.0, [1, 0]);
+}
+
 #[test]
 fn an_invalid_search_names_its_field() {
     let words: String = (0..33).map(|number| format!("{number} ")).collect();

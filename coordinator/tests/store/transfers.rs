@@ -549,6 +549,8 @@ pub(super) async fn a_transfer_is_listed_once_and_archived_only_when_ended(backe
         (TransferFilter { state: Some(Signed), wallet, ..all() }, "open"),
         (TransferFilter { wallet: Some("cold".into()), ..all() }, ""),
         (TransferFilter { transaction_hash: Some(first.clone()), ..all() }, "open paid"),
+        // The index has no key, so it has decoded none of them.
+        (TransferFilter { candidates: Some(Vec::new()), ..all() }, "other open paid"),
     ] {
         let page = stores.transfers.list(filter, ALL, NOW).await.expect("read");
         let keys = page.transfers.iter().map(|it| it.request.status.idempotency_key.as_str());

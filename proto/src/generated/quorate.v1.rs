@@ -8084,7 +8084,7 @@ pub struct TransferQuery {
     pub idempotency_key: ::prost::alloc::string::String,
 }
 /// Newest first. Empty fields match everything.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListTransfersQuery {
     #[prost(string, tag = "1")]
     pub state: ::prost::alloc::string::String,
@@ -8096,6 +8096,21 @@ pub struct ListTransfersQuery {
     pub limit: u32,
     #[prost(bytes = "bytes", tag = "5")]
     pub page: ::prost::bytes::Bytes,
+    /// If there are any, the coordinator may omit the transfers that match none. Check each result.
+    #[prost(message, repeated, tag = "6")]
+    pub wanted: ::prost::alloc::vec::Vec<TransferMatch>,
+}
+/// Transfers with all these properties. Empty fields match everything.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransferMatch {
+    #[prost(string, tag = "1")]
+    pub recipient: ::prost::alloc::string::String,
+    /// base units, decimal
+    #[prost(string, tag = "2")]
+    pub amount: ::prost::alloc::string::String,
+    /// whole words of the idempotency key, the initiator or the note
+    #[prost(string, tag = "3")]
+    pub words: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TransferList {

@@ -28,6 +28,9 @@ pub struct TransferQuery {
     pub limit: u32,
     /// The page token from [`TransferPage::next`]; empty for the first page.
     pub page: Vec<u8>,
+    /// If there are any, the coordinator may omit the transfers that match none.
+    #[doc(hidden)]
+    pub wanted: Vec<v1::TransferMatch>,
 }
 
 /// One page of a list of transfers.
@@ -112,6 +115,7 @@ impl Client {
             transaction_hash: query.transaction_hash.clone(),
             limit: query.limit,
             page: query.page.clone().into(),
+            wanted: query.wanted.clone(),
         };
         let list =
             self.call_transfers(|mut api| async move { api.list_transfers(query).await }).await?;

@@ -103,7 +103,8 @@ fn read_filter(query: &v1::ListTransfersQuery) -> Result<TransferFilter, Failure
         hash if is_transaction_hash(hash) => Some(hash.to_owned()),
         _ => return Err(malformed("invalid transaction_hash", "copy it from the explorer")),
     };
-    Ok(TransferFilter { state, is_open, wallet: read_wallet(&query.wallet)?, transaction_hash })
+    let wallet = read_wallet(&query.wallet)?;
+    Ok(TransferFilter { state, is_open, wallet, transaction_hash, candidates: None })
 }
 
 /// Returns true for a retry and false for a transfer. Fails for any other intent.
@@ -398,7 +399,13 @@ impl Calls {
                 }
                 self.unbooked_transfers(&query.wallet, bounds).await?
             } else {
-                self.api.engine.queries.list_transfers(read_filter(&query)?, bounds).await?
+                let queries = &self.api.engine.queries;
+                let mut filter = read_filter(&query)?;
+                // A second page mostly means that the search was of no use.
+                if bounds.after.is_none() {
+                    filter.candidates = queries.find_candidates(&query.wanted).await;
+                }
+                queries.list_transfers(filter, bounds).await?
             };
             let transfers = page.transfers.iter().map(|transfer| self.show_to_client(transfer));
             Ok((transfers.collect(), write_cursor(page.next)))

@@ -3,7 +3,7 @@
 //! The database decides which coordinator owns a request, never what may be signed: every node
 //! decides that for itself. One coordinator writes at a time, so each step sees the current ledger.
 
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 use quorate_net::postgres::TlsRules;
 
@@ -66,5 +66,5 @@ fn connect(address: &Address) -> Result<Store, StoreError> {
     let runner = Runner::start(Box::new(writer), READERS, move || {
         Ok(Box::new(Server::connect(&reader, number)?))
     })?;
-    Ok(Store { runner, access: Access::Shared(peers) })
+    Ok(Store { runner, access: Access::Shared(peers), indexed_policy: Arc::default() })
 }

@@ -5,9 +5,12 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use prost::bytes::Bytes;
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain, Kind},
+    document::Document,
     id::WalletId,
     intent::Intent,
     transaction::WalletKeys,
@@ -243,6 +246,9 @@ impl Transfer {
 
 /// Looks up a key's public data by key ID, which is needed to decode transactions.
 pub type KeyFinder = Arc<dyn Fn(&[u8; 32]) -> Option<Arc<dyn WalletKeys>> + Send + Sync>;
+
+/// The policy that the index has parsed last, with its hash.
+pub(super) type LastPolicy = Mutex<Option<(Bytes, Arc<Document>)>>;
 
 /// Progress of the payment index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

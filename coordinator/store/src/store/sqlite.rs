@@ -83,7 +83,8 @@ impl Store {
             connection.busy_timeout(Duration::from_secs(5))?;
             Ok(Box::new(GuardedConnection::new(connection, &files)))
         })?;
-        Ok(Self { runner, access: Access::Exclusive { _lock: lock } })
+        let access = Access::Exclusive { _lock: lock };
+        Ok(Self { runner, access, indexed_policy: Arc::default() })
     }
 }
 

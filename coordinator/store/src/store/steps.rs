@@ -1,6 +1,9 @@
 //! The steps of a [`Store`], written once for both databases. Each reads and writes atomically.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures_util::FutureExt as _;
 use prost::bytes::Bytes;
@@ -236,7 +239,7 @@ impl Store {
 
     /// Adds a batch of requests to the payment index: new ones first, then older ones.
     pub fn index_payments(&self, keys: KeyFinder) -> Answer<'_, Indexed> {
-        search::index::step(&self.runner, keys).boxed()
+        search::index::step(&self.runner, keys, Arc::clone(&self.indexed_policy)).boxed()
     }
 
     /// Returns one page of indexed payments, newest first, for a search that passes

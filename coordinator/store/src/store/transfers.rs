@@ -56,6 +56,9 @@ pub struct TransferFilter {
     pub wallet: Option<String>,
     /// Only transfers with an attempt that has this transaction hash.
     pub transaction_hash: Option<String>,
+    /// Only these results of a payment search, and the transfers that the payment index could not
+    /// decode, which no search by recipient finds.
+    pub candidates: Option<Vec<RequestId>>,
 }
 
 /// The position and size of a page.

@@ -23,7 +23,7 @@ use tokio::{
 use super::{
     REPEAT_HINT, active_policy, dry_run, is_done, is_unpaid, no_initiator, open_initiator,
     read_pages,
-    repeats::{refuse_conflicts, refuse_repeats},
+    repeats::{possible_repeats, refuse_conflicts, refuse_repeats},
     results::{self, PayoutRow},
 };
 use crate::{
@@ -49,7 +49,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 const BUSY_PATIENCE: Duration = Duration::from_secs(120);
 /// The time for which a call is repeated while the coordinator cannot be reached.
 const UNREACHABLE_PATIENCE: Duration = Duration::from_secs(10);
-/// The number of newest transfers among which repeated payments are sought.
+/// The most transfers, from the newest, among which repeated payments are sought.
 const RECENT_TRANSFERS: u32 = 20_000;
 /// The most transfers of one row. Each follows one that is void or failed.
 const MAX_TRANSFERS_PER_ROW: u8 = 9;
@@ -86,6 +86,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     if !args.allow_repeats && rows.iter().any(PayoutRow::is_unsent) {
         let mut query = TransferQuery::default();
         query.limit = RECENT_TRANSFERS;
+        query.wanted = possible_repeats(&rows, args.batch.as_deref());
         let (recent, _) = retrying(|| read_pages(&client, query.clone())).await?;
         refuse_repeats(&rows, args.batch.as_deref(), &recent, now_ms()?)?;
     }

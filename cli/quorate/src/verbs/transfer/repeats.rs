@@ -8,6 +8,7 @@ use quorate_formats::{
     payouts::{Payment, without_suffix},
 };
 use quorate_policy::time::format_utc;
+use quorate_proto::v1::TransferMatch;
 
 use super::results::PayoutRow;
 use crate::{
@@ -28,6 +29,19 @@ pub(super) fn refuse_conflicts(rows: &[PayoutRow]) -> Result<(), Fail> {
         edited.collect(),
         "restore or delete those rows; a row may change with --resend-unpaid once its transfer is void or failed",
     )
+}
+
+/// Describes the only transfers that can matter to [`refuse_repeats`].
+pub(super) fn possible_repeats(rows: &[PayoutRow], batch: Option<&str>) -> Vec<TransferMatch> {
+    let mut wanted = Vec::new();
+    for row in rows.iter().filter(|row| row.is_unsent()) {
+        let Payment { recipient, amount, .. } = row.payout.payment.clone();
+        wanted.push(TransferMatch { recipient, amount, ..TransferMatch::default() });
+    }
+    if let Some(batch) = batch {
+        wanted.push(TransferMatch { words: batch.to_owned(), ..TransferMatch::default() });
+    }
+    wanted
 }
 
 /// Refuses new rows that one of the `recent` transfers probably pays under another key.

@@ -11,18 +11,19 @@ use quorate_coordinator_store::{
     failure::from_store,
     log,
     store::{
-        StoreError,
+        RequestId, StoreError,
         search::{Found, Indexed, KeyFinder, Search},
     },
 };
 use quorate_policy::{
+    amount::Amount,
     chain::{Address, Asset},
     document::Document,
     transaction::{Scheme, WalletKeys},
 };
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
-    v1::{Failure, FailureCode},
+    v1::{Failure, FailureCode, TransferMatch},
 };
 
 use super::Queries;
@@ -32,6 +33,8 @@ use crate::keys::Key;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Delay after a failed update.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
+/// The most searches for one list of transfers. Each finds at most 100 requests.
+const MAX_MATCHES: usize = 32;
 
 impl WalletKeys for Key {
     fn scheme(&self) -> Option<Scheme> {
@@ -51,6 +54,23 @@ fn assets(document: &Document) -> BTreeSet<Asset> {
     named.chain(listed).chain(ruled).copied().collect()
 }
 
+/// Returns the search for a match, unless that is invalid.
+fn search_for(wanted: &TransferMatch) -> Option<Search> {
+    let mut search = Search::default();
+    if !wanted.recipient.is_empty() {
+        search.recipient = Some(Address::parse(&wanted.recipient).ok()?);
+    }
+    if !wanted.amount.is_empty() {
+        search.min_amount = Some(Amount::parse(&wanted.amount).ok()?);
+        search.max_amount = search.min_amount;
+    }
+    // A text without words would find nothing.
+    if wanted.words.contains(char::is_alphanumeric) {
+        search.text = Some(wanted.words.clone());
+    }
+    Some(search)
+}
+
 impl Queries {
     /// Returns one page of payments, searching all that were submitted before this call.
     ///
@@ -65,6 +85,24 @@ impl Queries {
         self.complete_index().await?;
         let known = self.governance.policy().map(|policy| assets(policy.document()));
         self.store.search(search, known.unwrap_or_default()).await.map_err(from_store)
+    }
+
+    /// Returns all indexed requests that match one of `wanted`. Returns `None` if they are too many
+    /// or the index cannot tell, so that the caller must consider every transfer.
+    pub(crate) async fn find_candidates(&self, wanted: &[TransferMatch]) -> Option<Vec<RequestId>> {
+        if !(1..=MAX_MATCHES).contains(&wanted.len()) {
+            return None;
+        }
+
+        let mut ids = Vec::new();
+        for wanted in wanted {
+            let found = self.search(search_for(wanted)?).await.ok()?;
+            if found.next.is_some() {
+                return None;
+            }
+            ids.extend(found.payments.iter().map(|payment| payment.id));
+        }
+        Some(ids)
     }
 
     /// Returns the paid addresses that equal or resemble one of these.

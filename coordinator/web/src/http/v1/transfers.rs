@@ -230,6 +230,7 @@ async fn list(call: Call) -> Result<TransferPage, Problem> {
         transaction_hash: call.parsed(&HASH, hash)?.unwrap_or_default(),
         limit: call.limit()?,
         page: call.cursor(|bytes| present(Bytes::copy_from_slice(bytes)))?.unwrap_or_default(),
+        wanted: Vec::new(),
     };
     let (transfers, next_page) =
         call.calls.list_transfers(query).await.map_err(Problem::about(CURSOR.name))?;

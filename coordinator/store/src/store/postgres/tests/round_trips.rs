@@ -15,7 +15,9 @@ use crate::{
     state::Event,
     store::{
         Decision, Judge, Judgement, Move, NewRequest, Reach, RequestId, Store, postgres,
-        search::KeyFinder, sql::Database, steps::search::index,
+        search::{KeyFinder, LastPolicy},
+        sql::Database,
+        steps::search::index,
     },
 };
 
@@ -82,7 +84,7 @@ async fn the_payment_index_reads_many_requests_in_each_round_trip() {
     let gather = |db: &dyn Database| {
         let keys: KeyFinder = Arc::new(|_| None);
         let before = db.round_trips();
-        index::gather(db, &keys)?;
+        index::gather(db, &keys, &LastPolicy::default())?;
         Ok(db.round_trips() - before)
     };
     let round_trips = store.runner.write(gather).await.unwrap();

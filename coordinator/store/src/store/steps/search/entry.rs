@@ -1,6 +1,6 @@
 //! A request's index entry. A reader decodes it, so that the single writer only has to insert it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
@@ -16,7 +16,7 @@ use quorate_proto::v1;
 
 use crate::store::{
     RequestId, StoreError,
-    search::{KeyFinder, terms},
+    search::{KeyFinder, LastPolicy, terms},
     sql::{AsParam, Database, Row, Value, params},
     steps::{conflicts, hashes, legacy},
 };
@@ -62,7 +62,8 @@ pub(super) struct Entry {
 pub(super) struct Gatherer<'a> {
     db: &'a dyn Database,
     keys: &'a KeyFinder,
-    policies: BTreeMap<Bytes, Option<Document>>,
+    last_policy: &'a LastPolicy,
+    policies: BTreeMap<Bytes, Option<Arc<Document>>>,
     bytes: usize,
     pub(super) entries: Vec<Entry>,
     /// The transaction hashes of released requests.
@@ -70,11 +71,17 @@ pub(super) struct Gatherer<'a> {
 }
 
 impl<'a> Gatherer<'a> {
-    pub(super) fn new(db: &'a dyn Database, keys: &'a KeyFinder) -> Self {
+    pub(super) fn new(
+        db: &'a dyn Database,
+        keys: &'a KeyFinder,
+        last_policy: &'a LastPolicy,
+    ) -> Self {
+        let last = last_policy.lock().clone();
         Self {
             db,
             keys,
-            policies: BTreeMap::new(),
+            last_policy,
+            policies: last.map(|(hash, policy)| (hash, Some(policy))).into_iter().collect(),
             bytes: 0,
             entries: Vec::new(),
             hashes: BTreeMap::new(),
@@ -206,6 +213,10 @@ impl<'a> Gatherer<'a> {
             let install = row.map(|mut row| row.take::<Bytes>(0)).transpose()?;
             let install = install.and_then(|bytes| v1::InstallPolicy::decode(bytes).ok());
             let document = install.and_then(|install| Document::parse(&install.document).ok());
+            let document = document.map(Arc::new);
+            if let Some(document) = &document {
+                *self.last_policy.lock() = Some((hash.clone(), Arc::clone(document)));
+            }
             self.policies.insert(hash.clone(), document);
         }
         Ok(())

@@ -2,7 +2,7 @@
 //! coordinators of every build write in commit order. Older requests are backfilled from the
 //! request table, newest first.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     entry::{self, BATCH_REQUESTS, Entry, Gatherer, MissingPart},
@@ -12,7 +12,7 @@ use crate::store::{
     RequestId, StoreError,
     lists::ListCursor,
     runner::Runner,
-    search::{Indexed, KeyFinder},
+    search::{Indexed, KeyFinder, LastPolicy},
     sql::{Database, Row, params},
     steps::{event_table, hashes, pages::clamped},
 };
@@ -53,22 +53,27 @@ pub(super) fn progress(db: &dyn Database) -> Result<Progress, StoreError> {
 pub(in crate::store) async fn step(
     runner: &Runner,
     keys: KeyFinder,
+    last_policy: Arc<LastPolicy>,
 ) -> Result<Indexed, StoreError> {
-    let batch = runner.read(move |db| gather(db, &keys)).await?;
+    let batch = runner.read(move |db| gather(db, &keys, &last_policy)).await?;
     if batch.before == batch.after {
         return Ok(batch.indexed);
     }
     runner.write(move |db| write(db, batch)).await
 }
 
-pub(in crate::store) fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
+pub(in crate::store) fn gather(
+    db: &dyn Database,
+    keys: &KeyFinder,
+    last_policy: &LastPolicy,
+) -> Result<Batch, StoreError> {
     insist_on_indexes(db)?;
     let before = progress(db)?;
     let (archived_seq, _) = event_table::last_archived(db)?;
     let last = db.row("SELECT seq FROM event ORDER BY seq DESC LIMIT 1", params![])?;
     let last = last.map_or(Ok(archived_seq), |mut row| row.take(0))?;
 
-    let mut gatherer = Gatherer::new(db, keys);
+    let mut gatherer = Gatherer::new(db, keys, last_policy);
     let mut after = before;
     if before.seq < archived_seq.max(last.saturating_sub(MAX_BACKLOG)) {
         // The unread events are archived or too many, so the backfill starts again.

@@ -109,6 +109,16 @@ pub(in crate::store) fn list(
         conditions.push("id IN (SELECT request FROM request_hash WHERE hash = ?)");
         values.push(hash.param());
     }
+    let among_candidates;
+    if let Some(ids) = &filter.candidates {
+        among_candidates = format!(
+            "id IN (SELECT id FROM payment WHERE transfers = 0 \
+             UNION ALL SELECT id FROM transfer WHERE id IN (NULL{}))",
+            ", ?".repeat(ids.len())
+        );
+        conditions.push(&among_candidates);
+        values.extend(ids.iter().map(|id| id.as_bytes().param()));
+    }
     values.push(limit.param());
 
     let index = index_for(filter);
@@ -121,8 +131,8 @@ pub(in crate::store) fn list(
 
 /// Returns the clause that selects the index for a list.
 const fn index_for(filter: &TransferFilter) -> &'static str {
-    // A transaction hash leads to few transfers, which are found by their ids.
-    if filter.transaction_hash.is_some() {
+    // A transaction hash or a search leads to few transfers, which are found by their ids.
+    if filter.transaction_hash.is_some() || filter.candidates.is_some() {
         return "";
     }
     if filter.is_open {
