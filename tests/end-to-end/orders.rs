@@ -281,8 +281,8 @@ async fn a_key_operation_is_followed_across_a_restart_of_the_coordinator() {
     cluster.crash_coordinator().expect("stops");
     cluster.start_coordinator().expect("starts");
     cluster.connected(3).await.expect("connects");
-    let (code, reply, _) =
-        run_documented(&dir, &format!("proposal sign {order} {}", person("bob")));
+    let sign = format!("proposal sign {order} --key-operation {}", person("bob"));
+    let (code, reply, _) = run_documented(&dir, &sign);
     assert_eq!(code, 0, "{reply}");
 
     assert_eq!(watching.await.expect("a task").expect("a status").state, "done");
