@@ -1,10 +1,7 @@
 //! The address book, for gRPC, HTTP and the console. Any admitted caller may read it and submit a
 //! record; the record's signatures authorise it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
@@ -72,25 +69,9 @@ fn already_listed(
     entries: &[AddressListEntry],
     now: &Moment,
 ) -> BTreeSet<usize> {
-    let states = vec![EntryState::Waiting, EntryState::Active];
-    let query =
-        EntryQuery { list: Some(list.clone()), states, limit: usize::MAX, ..EntryQuery::default() };
-    let by_recipient: BTreeMap<_, _> = entries
-        .iter()
-        .enumerate()
-        .map(|(index, entry)| (&entry.recipient, (index, entry)))
-        .collect();
-
-    let mut found = BTreeSet::new();
-    for ListedEntry { entry: old, .. } in records.address_entries(&query, now).entries {
-        if let Some((index, new)) = by_recipient.get(&old.recipient)
-            && old.label == new.label
-            && old.assets.is_superset(&new.assets)
-        {
-            found.insert(*index);
-        }
-    }
-    found
+    let entries = entries.iter().enumerate();
+    let listed = entries.filter(|(_, entry)| records.has_address_entry(list, entry, now));
+    listed.map(|(index, _)| index).collect()
 }
 
 /// Sorts by kind, so that truncating a long list drops lookalike labels before addresses.

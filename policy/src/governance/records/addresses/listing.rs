@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::record::{check_entries, named_list};
 use super::text::parse_id;
+use super::warnings::appearances;
 use super::{AddressBookError, EntryWarning, warnings};
 use crate::base::id::PersonId;
 use crate::base::moment::Moment;
@@ -245,15 +246,31 @@ impl RecordSet {
         Ok(whole.split_restoring(|recipient| self.address_index().removals_of(list, recipient)))
     }
 
+    /// Returns whether a list has an active or waiting entry with the recipient and the label of a
+    /// new one, and at least its assets.
+    #[must_use]
+    pub fn has_address_entry(&self, list: &ListId, new: &AddressListEntry, now: &Moment) -> bool {
+        let list =
+            self.in_force(now).and_then(|policy| policy.document().address_lists().get(list));
+        let Some(list) = list else { return false };
+        self.address_index().live_of(&list.id, &new.recipient).any(|found| {
+            found.entry.label == new.label
+                && found.entry.assets.is_superset(&new.assets)
+                && self.state_of(found, list, now).0 != EntryState::Inactive
+        })
+    }
+
     /// Compares new entries with the policy's allow-list and with all entries that are in force or
-    /// waiting. Takes linear time.
+    /// waiting. Of those, it reads only the ones that look like a new entry.
     #[must_use]
     pub fn address_warnings(&self, new: &[AddressListEntry], now: &Moment) -> Vec<EntryWarning> {
         let allow_list =
             self.in_force(now).into_iter().flat_map(|policy| policy.document().addresses());
-        let index = self.address_index();
-        let live = index.entries().filter(|found| index.is_live(*found));
-        let live = live.map(|found| (found.entry.recipient.address, found.entry.label.as_str()));
-        warnings(new, allow_list.map(|entry| (entry.to, entry.label.as_str())).chain(live))
+        let keys = new.iter().flat_map(|entry| appearances(entry.recipient.address, &entry.label));
+        let alike = BTreeSet::from_iter(keys)
+            .into_iter()
+            .flat_map(|(_, key)| self.address_index().live_with_appearance(&key))
+            .map(|found| (found.entry.recipient.address, found.entry.label.as_str()));
+        warnings(new, allow_list.map(|entry| (entry.to, entry.label.as_str())).chain(alike))
     }
 }

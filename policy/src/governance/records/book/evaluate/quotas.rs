@@ -111,14 +111,19 @@ impl Evaluation<'_> {
             check_quota(own.saturating_add(1), MAX_WAITING_PER_SIGNER, what)?;
         }
 
-        let live = index.entries().filter(|found| {
-            policy.address_lists().contains_key(&found.accepted.addition.header.list)
-                && index.is_live(*found)
-        });
-        let what = || "entries in force or waiting".to_owned();
-        check_quota(live.count().saturating_add(new), MAX_BOOK_ENTRIES, what)?;
+        let sizes = index.additions().iter().map(|accepted| accepted.addition.entries.len());
+        let history = sizes.fold(new, usize::saturating_add);
+        // Counting the live entries reads them all, and they are no more than the history.
+        if history > MAX_BOOK_ENTRIES {
+            let live = index.entries().filter(|found| {
+                policy.address_lists().contains_key(&found.accepted.addition.header.list)
+                    && index.is_live(*found)
+            });
+            let what = || "entries in force or waiting".to_owned();
+            check_quota(live.count().saturating_add(new), MAX_BOOK_ENTRIES, what)?;
+        }
         let what = || "entries in the history of the address book".to_owned();
-        check_quota(index.entries().count().saturating_add(new), MAX_HISTORY, what)
+        check_quota(history, MAX_HISTORY, what)
     }
 
     /// Limits a signer's removals of addresses that are not in the list. A removal that uses no
