@@ -5,11 +5,12 @@ use std::{fmt, sync::Arc};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{Decision, NewRequest, Record, RequestId};
 use quorate_policy::{
+    chain::{Address, Chain},
     conflict::exclusive_keys,
     context::SummaryVersion,
     deposit::resolve_sender,
     document::{Document, Wallet},
-    evaluate::Code,
+    evaluate::{Code, lookups::looked_up_addresses},
     governance::Installed,
     id::WalletId,
     installed::networks::{NetworkConflict, check_test_wallet},
@@ -48,6 +49,8 @@ pub(crate) struct Intake {
     pub(crate) lines: Vec<String>,
     /// Digests of the nonce or the outpoints that the transaction uses.
     pub(crate) conflict_keys: Vec<[u8; 32]>,
+    /// The addresses whose entries in address lists and block lists can affect it; `None` for any.
+    pub(crate) addresses: Option<Vec<Address>>,
     /// Whether it is a transfer, attempt or retry; `None` for a raw request.
     pub(crate) kind: Option<PayloadKind>,
     /// The stored transfers and retries of an attempt, once they are loaded.
@@ -124,7 +127,7 @@ pub(crate) fn read(
         Failure::new(FailureCode::Denied, conflict.to_string()).hint(NetworkConflict::REQUEST_HINT)
     })?;
 
-    let (lines, conflict_keys) = describe(document, intent, &key);
+    let Description { lines, conflict_keys, addresses } = describe(document, intent, &key);
     Ok(Intake {
         id: RequestId::from_bytes(signed.digest()),
         bytes,
@@ -134,21 +137,30 @@ pub(crate) fn read(
         key,
         lines,
         conflict_keys,
+        addresses,
     })
 }
 
-/// Returns the details of an intent's summary, and its conflict keys. Both are empty for an
-/// undecodable transaction, which the policy evaluation refuses later with the decoder's message.
-pub(crate) fn describe(
-    document: &Document,
-    intent: &Intent,
-    key: &Key,
-) -> (Vec<String>, Vec<[u8; 32]>) {
+/// The fields of an [`Intake`] that follow from its transaction.
+#[derive(Default)]
+pub(crate) struct Description {
+    pub(crate) lines: Vec<String>,
+    conflict_keys: Vec<[u8; 32]>,
+    addresses: Option<Vec<Address>>,
+}
+
+/// Describes an intent's transaction. The result is empty for an undecodable one, which the policy
+/// evaluation refuses later with the decoder's message.
+pub(crate) fn describe(document: &Document, intent: &Intent, key: &Key) -> Description {
     let Ok(decoded) = decode_intent(document, intent, &PackageKeys(&key.package)) else {
-        return Default::default();
+        return Description::default();
     };
     let lines = details(intent, &decoded, SummaryVersion::V2).details().to_vec();
-    (lines, exclusive_keys(&decoded.conflicts))
+    let addresses = match (PayloadKind::of(&intent.raw_tx), Chain::parse(&intent.chain)) {
+        (Some(PayloadKind::Transfer), Ok(chain)) => looked_up_addresses(chain, &decoded),
+        _ => None,
+    };
+    Description { lines, conflict_keys: exclusive_keys(&decoded.conflicts), addresses }
 }
 
 /// The stage at which a request is evaluated.

@@ -40,6 +40,7 @@ use super::{
 
 mod blocked_wallets;
 mod budgets;
+mod changes;
 mod closing;
 mod missing_nodes;
 

@@ -49,6 +49,8 @@ mod gate;
 mod late;
 mod limits;
 mod lists;
+#[cfg(not(quorate_node_only))]
+pub mod lookups;
 mod mentions;
 mod messages;
 mod quorums;

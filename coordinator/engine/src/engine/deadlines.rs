@@ -8,6 +8,7 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_coordinator_store::store::RequestId;
+use quorate_policy::records::RecordId;
 use tokio::sync::Notify;
 
 /// The longest sleep, because the wall clock may be changed.
@@ -22,8 +23,10 @@ pub(super) const AT_ONCE: u64 = 0;
 /// The work to do when a deadline is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Wake {
-    /// Evaluate every waiting request again: the policy changes or signing resumes.
+    /// Evaluate every waiting request again.
     AllRequests,
+    /// Evaluate the requests again that a governance record can affect.
+    Record(RecordId),
     /// Reconcile the nodes' quota reservations.
     Quota,
     /// Process one request.

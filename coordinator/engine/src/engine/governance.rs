@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::statements::random_nonce;
 pub(super) use self::statements::{decode_statement, verify_statement};
 use super::{
-    deadlines::{Deadlines, Wake},
+    deadlines::{AT_ONCE, Deadlines, Wake},
     resources::Resources,
 };
 use crate::{clock, config::Config, error::RunError, keys::Keys, links::Links};
@@ -151,17 +151,19 @@ impl Governance {
     async fn reload_records(self: &Arc<Self>) -> Result<(), Failure> {
         let documents = self.store.accepted_policies().await.map_err(from_store)?;
         let actions = self.store.orders().await.map_err(from_store)?;
+        let before = self.records();
         let governance = Arc::clone(self);
         let reload = move || governance.policies.reload(&governance.cluster, documents, &actions);
         policies::off_runtime(reload).await?;
 
-        self.schedule_policy();
-        self.reevaluate_when_unfrozen(clock::now_ms());
+        // A known record gets a new acceptance when, for example, its certificate arrives.
+        let after = self.records();
+        for (id, ..) in after.records() {
+            let [old, new] = [&before, &after].map(|records| Some(records.accepted(id)?.1));
+            if old != new {
+                self.deadlines.add(AT_ONCE, Wake::Record(*id));
+            }
+        }
         Ok(())
-    }
-
-    /// Has all waiting requests evaluated again: now, or when a pending unfreeze takes effect.
-    fn reevaluate_when_unfrozen(&self, now_ms: u64) {
-        self.deadlines.add(self.freeze_state().lifts_ms.max(now_ms), Wake::AllRequests);
     }
 }

@@ -22,7 +22,9 @@ use quorate_coordinator_store::{
     store::{Record, RequestId, Store, StoreError, transfers::TransferStore},
     transfer_machine::{is_being_closed, is_ready, kind_of},
 };
-use quorate_policy::{cluster::ClusterFile, intent::SignedIntent, payload::PayloadKind};
+use quorate_policy::{
+    chain::Address, cluster::ClusterFile, intent::SignedIntent, payload::PayloadKind,
+};
 use quorate_proto::v1::{self, Failure};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -52,6 +54,7 @@ mod announce;
 mod approval_times;
 mod approve;
 mod budgets;
+mod changes;
 mod decide;
 mod expiry;
 mod holder_history;
@@ -76,6 +79,8 @@ struct LiveRequest {
     record: Arc<Record>,
     status: watch::Sender<v1::RequestStatus>,
     is_transfer: bool,
+    /// See [`Intake::addresses`](crate::intake::Intake::addresses); `None` until it is evaluated.
+    addresses: Option<Vec<Address>>,
     /// Unused for other requests than transfers.
     announcement: AnnouncementState,
     /// The nodes' acknowledgements of its approvals, by the key of each approval's time.
@@ -128,6 +133,7 @@ pub struct Requests {
     budget_queue: Arc<BudgetQueue>,
     /// Signalled when the requests that wait for a budget must be evaluated again.
     budget_check_due: Notify,
+    changes: changes::Changes,
     load: load::SigningLoad,
     released: Arc<ReleasedRequests>,
     metrics: metrics::RequestMetrics,
@@ -192,6 +198,7 @@ impl Requests {
             next_wallet_check: Mutex::default(),
             budget_queue: Arc::default(),
             budget_check_due: Notify::new(),
+            changes: changes::Changes::default(),
             load: load::SigningLoad::default(),
             released: Arc::clone(&resources.released),
             metrics: metrics::RequestMetrics::default(),
@@ -217,11 +224,12 @@ impl Requests {
         self.spawn_until_shutdown(Arc::clone(self).follow_availability());
         self.spawn_until_shutdown(Arc::clone(self).follow_acknowledgers());
         self.spawn_until_shutdown(Arc::clone(self).follow_budgets());
+        self.spawn_until_shutdown(Arc::clone(self).follow_changes());
 
         for id in self.live_ids() {
             self.announce_again(id);
-            self.deadlines.add(clock::now_ms(), Wake::Request(id));
         }
+        self.changes.add(Wake::AllRequests);
         self.deadlines.add(clock::now_ms(), Wake::Quota);
     }
 
@@ -237,19 +245,20 @@ impl Requests {
         }
         self.should_retry_closings.store(true, Ordering::Relaxed);
 
+        let now_ms = clock::now_ms();
+        let is_due = |needs: &v1::Needs| needs.groups.is_empty() && needs.not_before_ms <= now_ms;
         let mut waiting = Vec::new();
         for record in self.live_records() {
             let id = record.id;
             match record.state {
                 State::Announced => {
                     self.announce_to(link, &record);
-                    let needs = record.status.needs.as_ref();
                     if self.waits_for_budget(&record) {
                         self.budget_check_due.notify_one();
-                    } else if needs.is_some_and(|needs| needs.groups.is_empty())
+                    } else if record.status.needs.as_ref().is_some_and(is_due)
                         && !is_ready(&record.status)
                     {
-                        // It needs no more approvals, so it may be waiting for this node's quota.
+                        // It needs neither approvals nor time, so it may wait for this node's quota.
                         waiting.push(id);
                     }
                 }
@@ -258,9 +267,7 @@ impl Requests {
             }
         }
 
-        for id in waiting {
-            self.reevaluate(id).await;
-        }
+        Arc::clone(self).reevaluate_all(waiting).await;
         self.refund_outstanding().await;
     }
 
@@ -358,6 +365,7 @@ impl Requests {
 
         let live = LiveRequest {
             is_transfer,
+            addresses: None,
             announcement,
             record: Arc::clone(&record),
             status: watch::Sender::new(record.status.clone()),
@@ -371,7 +379,14 @@ impl Requests {
             self.live_transfers.fetch_add(is_transfer.into(), Ordering::Relaxed);
             live
         });
+        self.recheck_if_missed(&record);
         record
+    }
+
+    fn set_addresses(&self, id: RequestId, addresses: Option<Vec<Address>>) {
+        if let Some(live) = self.live().get_mut(&id) {
+            live.addresses = addresses;
+        }
     }
 
     /// Updates a request and notifies its watchers. Removes it from the live table if it has ended.

@@ -95,7 +95,6 @@ impl Supervisor {
         self.tasks.spawn(Arc::clone(self).route_link_events(reports));
 
         self.requests.start();
-        self.governance.schedule_policy();
         // Otherwise another coordinator is responsible for them.
         if self.store.leads() {
             self.key_lifecycle.resume_ceremonies();
@@ -107,6 +106,7 @@ impl Supervisor {
         self.tasks.spawn(Arc::clone(&self.key_lifecycle).resume_and_reconcile());
         self.tasks.spawn(Arc::clone(&self.queries).run_retention());
         self.tasks.spawn(Arc::clone(&self.queries).follow_books());
+        self.tasks.spawn(Arc::clone(&self.queries).follow_budget_inputs());
         self.tasks.spawn(Arc::clone(&self.queries).follow_blocked_wallets());
         self.tasks.spawn(Arc::clone(self).export_metrics(exporter));
         self.tasks.spawn(Arc::clone(self).probe_store());

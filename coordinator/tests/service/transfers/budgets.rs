@@ -12,11 +12,11 @@ use crate::service::{
     node::{Node, Script, connect_all, wait_connected},
 };
 
-const THREE_PAYMENTS: &str = "count = 3\nwindow = \"24h\"\n";
+pub(super) const THREE_PAYMENTS: &str = "count = 3\nwindow = \"24h\"\n";
 const ABOVE: &str = "above = { require = [{ group = \"treasury\", min = 1 }] }\n";
 const DAY_MS: u64 = 86_400_000;
 
-fn with_budget(cluster: &Cluster, keys: &[&str]) -> String {
+pub(super) fn with_budget(cluster: &Cluster, keys: &[&str]) -> String {
     let policy = policy(cluster);
     format!("{policy}[[budget]]\nid = \"daily\"\n{}", keys.concat())
 }
@@ -33,7 +33,7 @@ impl Client<'_> {
     }
 
     /// Sends small transfers, each later than the one before.
-    async fn send_several(&self, count: u8) -> Vec<v1::TransferStatus> {
+    pub(super) async fn send_several(&self, count: u8) -> Vec<v1::TransferStatus> {
         let mut transfers = Vec::new();
         for number in 0..count {
             tokio::time::sleep(core::time::Duration::from_millis(2)).await;

@@ -4,6 +4,8 @@
 //! any *role*: as recipient, sender, token or contract, or inside data. On Solana, tokens are paid
 //! to a *token account*, which is derived from its owner and the token's *mint* address but does
 //! not reveal the owner.
+//!
+//! `lookups.rs` repeats the roles that a transfer request can have.
 
 use std::collections::BTreeMap;
 

@@ -245,9 +245,6 @@ impl Governance {
         self.store_records(after, &[id]).await?;
         let by = first.map(SignedStatement::person);
         log::warn!(order = event_name(record.kind()), by, "governance action applied");
-
-        // Evaluate waiting requests again, because one of their approvals may no longer count.
-        self.reevaluate_when_unfrozen(now_ms);
         Ok(record)
     }
 }

@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     clock,
-    engine::deadlines::Wake,
+    engine::deadlines::{AT_ONCE, Wake},
     error::malformed,
     tasks::{join_all, spawn_blocking},
 };
@@ -152,8 +152,8 @@ impl Governance {
     /// The version by which callers ask for the policy in force.
     pub(crate) const IN_FORCE: u64 = 0;
 
-    /// Stores the `accepted` records in order, then makes `after` the current records. The caller
-    /// holds the administration lock.
+    /// Stores the `accepted` records in order, makes `after` the current records, and has the
+    /// affected requests evaluated again. The caller holds the administration lock.
     ///
     /// # Errors
     /// A store failure. The coordinator then continues with the records that are stored.
@@ -204,6 +204,9 @@ impl Governance {
         }
 
         self.policies.replace(after, rows);
+        for id in accepted {
+            self.deadlines.add(AT_ONCE, Wake::Record(*id));
+        }
         Ok(())
     }
 
@@ -215,11 +218,21 @@ impl Governance {
         self.policies.in_force(clock::now_ms())
     }
 
-    /// Schedules a new evaluation of all waiting requests for when the pending policy or a waiting
-    /// addition takes effect.
-    pub(in crate::engine) fn schedule_policy(&self) {
-        for at_ms in self.policies.next_changes(clock::now_ms()) {
-            self.deadlines.add(at_ms, Wake::AllRequests);
+    /// Schedules new evaluations for when the pending policy, an unfreeze or a waiting addition takes
+    /// effect.
+    pub(in crate::engine) fn schedule_pending_records(&self) {
+        let records = self.records();
+        let now = Moment::of_wall(clock::now_ms());
+        for addition in records.waiting_additions(&now) {
+            self.deadlines.add(addition.effective_ms, Wake::Record(addition.record));
+        }
+
+        // A version that is due takes effect with its certificate, at no known time.
+        let version_ms = records.pending(&now).map_or(0, Installed::effective_ms);
+        for at_ms in [version_ms, self.freeze_state().lifts_ms] {
+            if at_ms > now.wall_ms {
+                self.deadlines.add(at_ms, Wake::AllRequests);
+            }
         }
     }
 
@@ -344,7 +357,6 @@ impl Governance {
         let version = info.version;
         let effective_ms = info.effective_ms;
         log::info!(version, effective_ms, "policy installed");
-        self.deadlines.add(effective_ms, Wake::AllRequests);
         Ok(info)
     }
 

@@ -29,7 +29,7 @@ use quorate_proto::{
 };
 
 use super::{Governance, freeze, now, policies};
-use crate::{clock, engine::deadlines::Wake, links::Link, tasks::join_all};
+use crate::{clock, links::Link, tasks::join_all};
 
 /// Timeout for a node to verify and store records.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -348,8 +348,7 @@ impl Governance {
 
         let _one_at_a_time = self.lock_administration().await;
         let before = self.records();
-        let now_ms = clock::now_ms();
-        let now = Moment::of_wall(now_ms);
+        let now = now();
         let replicate = move || {
             let attestations = attestations.iter().map(Arc::as_ref);
             Ok(before.replicate_certified(
@@ -388,10 +387,6 @@ impl Governance {
         for record in &result.accepted {
             log::info!(%record, "governance record learnt from the nodes");
         }
-
-        self.schedule_policy();
-        self.deadlines.add(now_ms, Wake::AllRequests);
-        self.reevaluate_when_unfrozen(now_ms);
         Ok(())
     }
 

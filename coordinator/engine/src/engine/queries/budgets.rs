@@ -1,5 +1,7 @@
 //! Reports the use of budgets: of all their counters, or of those that a waiting request is charged
-//! to.
+//! to. Has the requests that wait for a budget evaluated again when that use changes.
+
+use std::{sync::Arc, time::Duration};
 
 use quorate_coordinator_store::{
     state::State,
@@ -19,10 +21,33 @@ use quorate_policy::{
 use quorate_proto::v1::{BudgetList, BudgetStatus, Failure};
 
 use super::{NO_REQUEST, Queries, limits::CheckedBound};
-use crate::division::{QuotaPlanner, Usage};
+use crate::{
+    clock,
+    division::{QuotaPlanner, Usage},
+};
 
 /// The most counters in one answer. Reading them occupies the store's only writer.
 const MAX_COUNTERS: usize = 1_000;
+
+/// The interval at which the [`BudgetInputs`] are compared.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// The longest time without a pass, in milliseconds. It refreshes the requests' other reasons, and
+/// covers a change that was undone between two comparisons.
+const PERIOD_MS: u64 = 600_000;
+
+/// The state that can let a request that waits for a budget go on. Approvals, delays and governance
+/// records have it evaluated by themselves.
+#[derive(PartialEq)]
+struct BudgetInputs {
+    budgets: Vec<BudgetStatus>,
+    /// The time of the last change of a request that waits for a budget.
+    updated_ms: u64,
+    /// The store's counter, because the budgets lack the ready transfers of other coordinators.
+    change_counter: u64,
+    /// The number of addresses in the policy that are past their cool-off, and so may be exempt.
+    usable_addresses: usize,
+    period: u64,
+}
 
 /// Formats an amount of a counter as a decimal number in its unit.
 pub(super) fn number(counter: &LimitCounter, amount: Amount) -> String {
@@ -85,6 +110,42 @@ pub(super) fn counter_status(
 }
 
 impl Queries {
+    /// Has the requests that wait for a budget evaluated again whenever their inputs have changed,
+    /// until shutdown.
+    pub(in crate::engine) async fn follow_budget_inputs(self: Arc<Self>) {
+        let checks = async {
+            let mut previous = None;
+            loop {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+                let waiting = self.requests.over_budget();
+                let updated_ms = waiting.into_iter().map(|record| record.status.updated_ms).max();
+                let Some(updated_ms) = updated_ms else { continue };
+
+                let current = self.budget_inputs(updated_ms).await;
+                if current.is_none() || current != previous {
+                    self.requests.check_budgets();
+                }
+                previous = current;
+            }
+        };
+        self.stopping.run_until_cancelled(checks).await;
+    }
+
+    /// Returns `None` unless all inputs can be read.
+    async fn budget_inputs(&self, updated_ms: u64) -> Option<BudgetInputs> {
+        let now_ms = clock::now_ms();
+        let policy = self.governance.policy().ok()?;
+        let addresses = policy.document().addresses().iter();
+        let usable_addresses = addresses.filter(|entry| entry.usable_after_ms <= now_ms).count();
+        Some(BudgetInputs {
+            budgets: self.budgets().await.ok().filter(|list| list.omitted == 0)?.budgets,
+            updated_ms,
+            change_counter: self.transfers.change_counter().await.ok()?,
+            usable_addresses,
+            period: now_ms / PERIOD_MS,
+        })
+    }
+
     /// Returns the budget counters of the policy in force.
     pub(crate) async fn budgets(&self) -> Result<BudgetList, Failure> {
         let policy = match self.governance.policy() {

@@ -169,6 +169,12 @@ impl Requests {
         let signed_intent = record.status.signed_intent.clone();
         let announce = v1::Announce { signed_intent, ..v1::Announce::default() };
         match link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT).await {
+            // A node repeats its first acknowledgement, and a stored one has been verified.
+            Ok(node_frame::Body::Receipt(answer))
+                if record.receipts.get(&link.index()) == Some(&answer.signed_receipt) =>
+            {
+                Ok(answer.signed_receipt)
+            }
             Ok(node_frame::Body::Receipt(answer)) => {
                 self.verify_acknowledgement(link, id, answer).ok_or(Cause::Unspecified)
             }

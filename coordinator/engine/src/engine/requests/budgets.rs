@@ -34,6 +34,15 @@ fn waits_for_budget(document: &Document, record: &Record) -> bool {
         && !is_being_closed(record)
 }
 
+/// Returns the ready transfers, newest first, and then the other requests, oldest first. A budget
+/// that has shrunk thus keeps the oldest, and one that has refilled admits the oldest that fit.
+pub(super) fn in_check_order(mut records: Vec<Arc<Record>>) -> Vec<RequestId> {
+    records.sort_by_key(|record| (record.status.created_ms, record.id));
+    let ready = records.iter().rev().filter(|record| is_ready(&record.status));
+    let others = records.iter().filter(|record| !is_ready(&record.status));
+    ready.chain(others).map(|record| record.id).collect()
+}
+
 impl Requests {
     pub(in crate::engine) fn budget_queue(&self) -> Arc<BudgetQueue> {
         Arc::clone(&self.budget_queue)
@@ -61,27 +70,30 @@ impl Requests {
         loop {
             self.budget_check_due.notified().await;
             suspected = self.prune_budget_queue(&suspected);
+            if !suspected.is_empty() {
+                self.check_budgets();
+            }
 
-            let ids = self.budget_check_order();
+            let mut records = self.live_records();
+            records.retain(|record| is_ready(&record.status) || self.waits_for_budget(record));
+            let ids = in_check_order(records);
             let count = ids.len();
             Arc::clone(&self).reevaluate_all(ids).await;
             tokio::time::sleep_until(next_check_at(count).into()).await;
         }
     }
 
-    /// Returns the ready transfers, newest first, and then the requests that wait for a budget,
-    /// oldest first. A budget that has shrunk thus keeps the oldest, and one that has refilled
-    /// admits the oldest that fit.
-    fn budget_check_order(&self) -> Vec<RequestId> {
-        let Ok(policy) = self.governance.policy() else {
-            return Vec::new();
-        };
-        let mut by_age = self.live_records();
-        by_age.sort_by_key(|record| (record.status.created_ms, record.id));
+    /// Makes a pass due.
+    pub(in crate::engine) fn check_budgets(&self) {
+        self.budget_check_due.notify_one();
+    }
 
-        let ready = by_age.iter().rev().filter(|record| is_ready(&record.status));
-        let waiting = by_age.iter().filter(|record| waits_for_budget(policy.document(), record));
-        ready.chain(waiting).map(|record| record.id).collect()
+    /// Returns the requests that wait for a budget.
+    pub(in crate::engine) fn over_budget(&self) -> Vec<Arc<Record>> {
+        let Ok(policy) = self.governance.policy() else { return Vec::new() };
+        let mut records = self.live_records();
+        records.retain(|record| waits_for_budget(policy.document(), record));
+        records
     }
 
     /// Removes the entries of transfers that are not ready, which a failed transaction or another
@@ -98,11 +110,6 @@ impl Requests {
     }
 
     pub(super) fn report_budgets(&self, scrape: &mut Scrape) {
-        let policy = self.governance.policy().ok();
-        let count = policy.map_or(0, |policy| {
-            let table = self.live();
-            table.values().filter(|live| waits_for_budget(policy.document(), &live.record)).count()
-        });
-        scrape.put(&OVER_BUDGET, &[], count);
+        scrape.put(&OVER_BUDGET, &[], self.over_budget().len());
     }
 }

@@ -53,7 +53,8 @@ impl Requests {
         decided: Decided,
         submitted: Option<(Instant, Intake)>,
     ) -> Arc<Record> {
-        let (arrived, intake) = submitted.unzip();
+        let (arrived, mut intake) = submitted.unzip();
+        let addresses = intake.as_mut().and_then(|intake| intake.addresses.take());
         let Decided { record, changed, token: approved, plan } = decided;
         // A new policy can add approvals or a delay to a transfer.
         let must_announce =
@@ -70,6 +71,9 @@ impl Requests {
         };
 
         if changed {
+            if addresses.is_some() {
+                self.set_addresses(record.id, addresses);
+            }
             self.schedule(&record);
             match record.state {
                 State::Reserved | State::Signing => self.start_signing(record.id, signing_plan),
@@ -178,7 +182,9 @@ impl Requests {
 
     /// Builds the evaluator for a waiting request, and says how far the request may advance.
     pub(super) fn evaluator_for_waiting(&self, record: &Record) -> Result<(Judge, Reach), Failure> {
-        let (intake, policy) = self.parse_stored(record)?;
+        self.metrics.count_evaluation();
+        let (mut intake, policy) = self.parse_stored(record)?;
+        self.set_addresses(record.id, intake.addresses.take());
         let evaluator = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
         Ok((evaluator, self.reach(&intake.key)))
     }

@@ -22,8 +22,6 @@ const RECHECKS_PER_INTERVAL: usize = 2_000;
 const QUOTA_INTERVAL_MS: u64 = 600_000;
 /// Delay before a request is checked again after a store error, in milliseconds.
 const STORE_RETRY_MS: u64 = 1_000;
-/// The id by which all requests that wait for a budget are scheduled, so that they share one pass.
-const BUDGET_PHASE: RequestId = RequestId::from_bytes([0; 32]);
 
 /// Returns the next periodic evaluation of one of `live` requests. The times are fixed for each
 /// request, so that scheduling it twice does not evaluate it twice, and are spread over the interval.
@@ -77,8 +75,13 @@ impl Requests {
             State::Announced => {
                 let live = self.live().len();
                 let now_ms = clock::now_ms();
-                let phase = if self.waits_for_budget(record) { BUDGET_PHASE } else { record.id };
-                let at_ms = next_check(record, next_recheck(phase, live, now_ms), now_ms);
+                // Those that wait for a budget are evaluated together, when it has changed.
+                let recheck_ms = if self.waits_for_budget(record) {
+                    u64::MAX
+                } else {
+                    next_recheck(record.id, live, now_ms)
+                };
+                let at_ms = next_check(record, recheck_ms, now_ms);
                 self.deadlines.add(at_ms, Wake::Request(record.id));
             }
             State::Reserved | State::Signing => self.schedule_recheck(record.id),
@@ -100,18 +103,7 @@ impl Requests {
                 Ok(Wake::Announcement(id)) => {
                     self.tasks.spawn(Arc::clone(&self).on_announcement_due(id));
                 }
-                Ok(Wake::AllRequests) => {
-                    for id in self.live_ids() {
-                        self.tasks.spawn(Arc::clone(&self).on_deadline(id));
-                    }
-                    self.governance.schedule_policy();
-                    // A new policy may have different limits, for which the nodes also hold
-                    // reservations.
-                    let requests = Arc::clone(&self);
-                    self.tasks.spawn(async move {
-                        requests.refresh_quota_usage(&requests.limit_counters()).await;
-                    });
-                }
+                Ok(change @ (Wake::AllRequests | Wake::Record(_))) => self.changes.add(change),
                 Ok(Wake::Quota) => {
                     let next_ms = clock::now_ms().saturating_add(QUOTA_INTERVAL_MS);
                     self.deadlines.add(next_ms, Wake::Quota);
@@ -128,7 +120,7 @@ impl Requests {
         }
     }
 
-    async fn on_deadline(self: Arc<Self>, id: RequestId) {
+    pub(super) async fn on_deadline(self: Arc<Self>, id: RequestId) {
         let Some(record) = self.peek(id) else { return };
         let has_expired = clock::now_ms() >= expires_ms(&record);
         match record.state {

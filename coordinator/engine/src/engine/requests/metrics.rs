@@ -13,6 +13,8 @@ const ENDED: MetricDescriptor = MetricDescriptor::counter(
     "requests_ended",
     "Requests that this process accepted, by final state",
 );
+const EVALUATIONS: MetricDescriptor =
+    MetricDescriptor::counter("request_evaluations", "Evaluations of requests that were waiting");
 const LIVE: MetricDescriptor =
     MetricDescriptor::gauge("requests_live", "Requests that have not ended");
 const LIVE_LIMIT: MetricDescriptor = MetricDescriptor::gauge(
@@ -40,6 +42,7 @@ const SIGNER_RESULTS: [&str; 5] = ["signed", "no_room", "refused", "alarm", "unu
 #[derive(Debug)]
 pub(super) struct RequestMetrics {
     ended: Tally<State>,
+    evaluations: Tally<()>,
     waits: Timings,
     signing: [(Purpose, Timings); 3],
     signer_results: Tally<(u16, &'static str)>,
@@ -49,6 +52,7 @@ impl Default for RequestMetrics {
     fn default() -> Self {
         Self {
             ended: Tally::default(),
+            evaluations: Tally::default(),
             waits: Timings::of_waits(),
             signing: SCHEMES.map(|scheme| (scheme, Timings::default())),
             signer_results: Tally::default(),
@@ -66,6 +70,10 @@ impl RequestMetrics {
         if record.state == State::Released && !record.status.signatures.is_empty() {
             self.waits.note(arrived.elapsed());
         }
+    }
+
+    pub(super) fn count_evaluation(&self) {
+        self.evaluations.count(());
     }
 
     pub(super) fn count_run(&self, scheme: Purpose, begun: Instant, outcome: &Outcome) {
@@ -120,6 +128,7 @@ impl Requests {
         }
 
         self.report_budgets(scrape);
+        scrape.put(&EVALUATIONS, &[], self.metrics.evaluations.of(&()));
         scrape.put(&LIVE_LIMIT, &[], self.config.limits.live_requests);
         scrape.put(&STUCK, &[], Milliseconds(longest_wait_ms));
         self.metrics.waits.report(scrape, &WAIT, &[]);

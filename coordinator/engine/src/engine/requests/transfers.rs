@@ -58,7 +58,7 @@ const MIN_CHECK_PAUSE: Duration = Duration::from_secs(1);
 /// The length of that pause for each transfer.
 const CHECK_PAUSE_PER_TRANSFER: Duration = Duration::from_millis(10);
 /// The number of those evaluations that run at once.
-const CHECK_BATCH: usize = 32;
+pub(super) const CHECK_BATCH: usize = 32;
 /// The interval at which the available nodes are read. A node falls silent without an event.
 const AVAILABILITY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -365,9 +365,14 @@ impl Requests {
 
             if is_due && Instant::now() >= next_at {
                 let ready = self.ready_transfers(|_| true);
-                let count = ready.len();
-                Arc::clone(&self).reevaluate_all(ready).await;
-                next_at = next_check_at(count);
+                for batch in ready.chunks(CHECK_BATCH) {
+                    // After a start, the missing nodes are usually back within moments.
+                    if members.iter().all(|node| self.signing.is_available(*node)) {
+                        break;
+                    }
+                    Arc::clone(&self).reevaluate_all(batch.to_vec()).await;
+                }
+                next_at = next_check_at(ready.len());
                 is_due = false;
             }
         }

@@ -4,16 +4,17 @@ use std::sync::Arc;
 
 use quorate_coordinator_store::log;
 use quorate_policy::{
+    chain::Address,
     governance::SignedDocument,
-    records::{Moment, Origin, RecordId, RecordSet, addresses::AddressBookError},
+    records::{
+        GovernanceRecord, Moment, Origin, RecordId, RecordSet,
+        addresses::{AddressBookError, AddressRecord},
+    },
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{off_runtime, refused, signed_document};
-use crate::{
-    clock,
-    engine::{deadlines::Wake, governance::Governance},
-};
+use crate::{clock, engine::governance::Governance};
 
 /// The result of submitting an addition or a removal.
 #[derive(Debug)]
@@ -26,6 +27,31 @@ pub(crate) struct AddressRecordOutcome {
 }
 
 impl Governance {
+    /// Returns the addresses that an addition, a removal or a block list is about; `None` for any
+    /// other record.
+    pub(in crate::engine) fn addresses_of(&self, id: &RecordId) -> Option<Vec<Address>> {
+        let records = self.records();
+        let added_by = |id: &RecordId| {
+            let accepted = records.accepted_addition(id)?;
+            Some(accepted.addition.entries.iter().map(|entry| entry.recipient.address).collect())
+        };
+        if let Some(added) = added_by(id) {
+            return Some(added);
+        }
+
+        let mut restrictions = records.restrictions(&Moment::of_wall(clock::now_ms()));
+        if let Some(found) = restrictions.find(|accepted| accepted.restriction.record == *id) {
+            return Some(found.restriction.block_list()?.addresses.iter().copied().collect());
+        }
+
+        let (GovernanceRecord::Policy(signed), _) = records.accepted(id)? else { return None };
+        let Ok(AddressRecord::Removal(removal)) = AddressRecord::parse(&signed.document) else {
+            return None;
+        };
+        let recipients = removal.recipients.iter().map(|recipient| recipient.address);
+        Some(removal.additions.iter().filter_map(added_by).flatten().chain(recipients).collect())
+    }
+
     /// Converts the error of a refused addition or removal into a failure for the caller.
     pub(crate) fn address_failure(error: &AddressBookError) -> Failure {
         let (code, hint) = match error {
@@ -105,9 +131,6 @@ impl Governance {
             self.record_sign_counts(&signatures).await?;
             self.store_records(after.clone(), &[*id]).await?;
             log::info!(record = %id, "address book record accepted");
-            let due_ms =
-                after.accepted_addition(id).map_or(now_ms, |addition| addition.effective_ms);
-            self.deadlines.add(due_ms, Wake::AllRequests);
         }
         Ok((after, now_ms))
     }

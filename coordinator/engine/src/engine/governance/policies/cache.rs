@@ -196,17 +196,6 @@ impl RecordCache {
         state.rows.extend(rows);
         state.update_derived();
     }
-
-    /// Returns the times at which the pending policy and the waiting additions take effect.
-    pub(super) fn next_changes(&self, now_ms: u64) -> Vec<u64> {
-        let records = self.snapshot();
-        let now = Moment::of_wall(now_ms);
-        let additions =
-            records.waiting_additions(&now).into_iter().map(|addition| addition.effective_ms);
-        // A version that is due takes effect with its certificate, at no known time.
-        let version = records.pending(&now).map(Installed::effective_ms).filter(|ms| *ms > now_ms);
-        additions.chain(version).collect()
-    }
 }
 
 impl CacheState {

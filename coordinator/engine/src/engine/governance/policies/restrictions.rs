@@ -20,10 +20,7 @@ use quorate_service::metrics::{MetricDescriptor, Scrape};
 use super::{off_runtime, refused, signed_document};
 use crate::{
     clock,
-    engine::{
-        deadlines::Wake,
-        governance::{Governance, stops::stop_failure},
-    },
+    engine::governance::{Governance, stops::stop_failure},
 };
 
 const IN_FORCE: MetricDescriptor = MetricDescriptor::gauge(
@@ -110,7 +107,6 @@ impl Governance {
         self.store_records(after, &[*id]).await?;
         let by = signed.signatures.first().map(|first| first.person());
         log::warn!(record = %id, by, "restriction accepted");
-        self.deadlines.add(now_ms, Wake::AllRequests);
         Ok(())
     }
 

@@ -26,6 +26,7 @@ use quorate_coordinator_store::{
     transfer_machine::{
         ClosingOutcome,
         announcement::{AnnouncementOutcome, AnnouncementTally},
+        node_refusals::majority_of,
     },
 };
 
@@ -107,7 +108,10 @@ impl Requests {
             return;
         }
 
-        let is_done = Box::pin(self.try_announcing(id)).await;
+        // After a start the nodes connect one by one, and only a majority can settle relearning.
+        let is_early = self.relearning.is_queued(id)
+            && self.links.count() < majority_of(&self.current_holders());
+        let is_done = !is_early && Box::pin(self.try_announcing(id)).await;
         if !is_done {
             let at_ms = next_recheck(id, self.live().len(), clock::now_ms());
             self.deadlines.add(at_ms, Wake::Announcement(id));

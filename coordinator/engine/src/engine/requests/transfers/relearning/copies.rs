@@ -156,9 +156,7 @@ impl Requests {
                 let mut row = intake::bare_row(id, signed.intent(), bytes.clone(), &policy);
                 if let Some(key) = keys.of_intent(&signed) {
                     // The lines are the summary that people read.
-                    let (lines, _conflict_keys) =
-                        intake::describe(policy.document(), signed.intent(), &key);
-                    row.lines = lines;
+                    row.lines = intake::describe(policy.document(), signed.intent(), &key).lines;
                 }
                 Some(AuthenticCopy { signed, row, intake: Err(failure) })
             }
