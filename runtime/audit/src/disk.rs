@@ -23,6 +23,8 @@ pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const KEY: &str = "key.pub";
 /// The range of entries that this folder holds, once the log has been archived.
 pub(crate) const RANGE: &str = "range";
+/// The folder with the tables that find a request's entries.
+pub(crate) const REQUESTS: &str = "requests";
 /// The folder with the entries and the hashes of their Merkle tree.
 pub(crate) const TILES: &str = "tile";
 /// The folder with the checkpoints of other logs that this party has cosigned.

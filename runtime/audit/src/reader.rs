@@ -6,18 +6,20 @@
 
 #[cfg(not(quorate_node_only))]
 mod inspect;
+mod tables;
 
 use std::cmp::Reverse;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use crate::cosigned::CosignedCheckpoints;
 use crate::index::{self, Rows};
 use crate::keys::prefix;
-use crate::tiles::{Tiles, WIDTH};
+use crate::tiles::{Bundle, Tiles, WIDTH};
 use crate::{
     Checkpoint, Cosigned, Cursor, Error, IndexedEntry, Invalid, Kind, Origin, Proof, PublicKey,
-    disk, range,
+    disk, lock, range,
 };
 
 /// The maximum number of entries that [`Reader::request`] returns.
@@ -75,6 +77,8 @@ pub struct Reader {
     signed: Cosigned,
     range: Range<u64>,
     tiles: Tiles,
+    /// The bundle from which a single entry was last read, with its number.
+    last_bundle: Mutex<Option<(u64, Bundle)>>,
 }
 
 impl Reader {
@@ -97,6 +101,7 @@ impl Reader {
             range: range::of(dir, &checkpoint)?,
             tiles: Tiles::open(dir, &checkpoint)?,
             signed: Cosigned::alone(checkpoint, key),
+            last_bundle: Mutex::default(),
         })
     }
 
@@ -174,7 +179,7 @@ impl Reader {
     ) -> Result<Vec<IndexedEntry>, Error> {
         let indices = bundle.saturating_mul(WIDTH)..self.size();
         let wanted = |(index, row)| index >= query.from && index::may_match(row, query);
-        let wanted: Vec<bool> = indices.clone().zip(rows.of(bundle)?).map(wanted).collect();
+        let wanted: Vec<bool> = indices.clone().zip(rows.of(bundle)).map(wanted).collect();
         if !wanted.contains(&true) {
             return Ok(Vec::new());
         }
@@ -232,16 +237,40 @@ impl Reader {
     /// # Errors
     /// A tile or bundle is damaged.
     pub fn request(&self, id: &[u8; 32]) -> Result<Vec<IndexedEntry>, Error> {
-        let query = Query { request: Some(*id), ..Query::default() };
-        self.search(query).take(MAX_OF_REQUEST).collect()
+        self.entries_of(&[*id]).collect()
+    }
+
+    /// Iterates in order over the entries of these requests, up to 1,024 times their number.
+    pub fn entries_of(
+        &self,
+        ids: &[[u8; 32]],
+    ) -> impl Iterator<Item = Result<IndexedEntry, Error>> {
+        let candidates = self.spans().into_iter().flat_map(|span| self.candidates(&span, ids));
+        let records = candidates.map(|index| self.record(index)).filter(|record| match record {
+            Ok(record) => record.entry.request.is_some_and(|id| ids.contains(&id)),
+            Err(_) => true,
+        });
+        records.take(MAX_OF_REQUEST.saturating_mul(ids.len()))
     }
 
     fn record(&self, index: u64) -> Result<IndexedEntry, Error> {
-        if (self.range.end..self.size()).contains(&index) {
-            return Err(self.out_of_range(index));
-        }
         let beyond = Error::Beyond { size: self.size() };
-        self.entries(index).next().unwrap_or(Err(beyond))
+        if !self.range.contains(&index) {
+            return Err(if index < self.size() { self.out_of_range(index) } else { beyond });
+        }
+
+        let mut last = lock(&self.last_bundle);
+        let number = index / WIDTH;
+        let bundle = match last.take() {
+            Some((known, bundle)) if known == number => bundle,
+            _ => self.tiles.bundle(number)?,
+        };
+        let (_, bundle) = last.insert((number, bundle));
+
+        // A bundle has 256 entries, so the lowest byte is the offset within it.
+        let [.., offset] = index.to_be_bytes();
+        let bytes = bundle.entries().nth(offset.into()).ok_or(beyond)?;
+        Ok(IndexedEntry::new(index, bytes))
     }
 
     fn hashes(&self, ranges: Vec<Range<u64>>) -> Result<Vec<[u8; 32]>, Error> {

@@ -95,6 +95,7 @@ fn next_entry<'a>(bundle: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 /// The entries of one bundle.
+#[derive(Debug)]
 pub(crate) struct Bundle(pub(crate) Vec<u8>);
 
 impl Bundle {

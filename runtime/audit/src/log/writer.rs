@@ -8,7 +8,8 @@
 //! 3. the *checkpoint*, the signed size and root, which *publishes* the entries to readers.
 //!
 //! Entries stay in memory until a checkpoint covers them, so after any failure everything is
-//! written again. The *side index* only speeds up searches, so its errors fail no write.
+//! written again. The *side index* and the *request tables* only speed up searches, so their errors
+//! fail no write.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -24,6 +25,7 @@ use super::queue::{Item, Overflow, Shared, Stage};
 use crate::disk::Lock;
 use crate::index::{self, ROW, Row};
 use crate::reader::read_checkpoint;
+use crate::tiles::WIDTH;
 use crate::{AuditEntry, Checkpoint, Error, Kind, disk, lock};
 
 /// The longest pause after a failure.
@@ -54,6 +56,8 @@ pub(super) struct Writer {
     mark: Option<u128>,
     /// The number of valid rows in the side index.
     indexed: u64,
+    /// The number of full bundles for which the request tables were last updated.
+    tabled: u64,
     /// The tree size up to which obsolete partial tiles have been removed.
     swept: u64,
     /// Set after startup or a failure, when existing folders and file names may not be durable yet.
@@ -81,6 +85,7 @@ impl Writer {
             mark: contents.mark,
             // The index is synced only when the journal restarts.
             indexed: rows.map_or(0, |file| file.len() / ROW).min(contents.first),
+            tabled: 0,
             swept: contents.first,
             folders_unsynced: true,
             torn: contents.torn,
@@ -282,9 +287,7 @@ impl Writer {
             head::sweep(&shared.dir, &(self.swept..self.head.size));
             self.swept = self.head.size;
         }
-        if self.indexed < self.head.size
-            && let Err(error) = self.catch_up_index()
-        {
+        if let Err(error) = self.catch_up_index().and_then(|()| self.update_tables()) {
             tracing::debug!(%error, "failed to update the audit log's index");
         }
 
@@ -361,7 +364,24 @@ impl Writer {
         Ok(())
     }
 
+    fn update_tables(&mut self) -> Result<(), Error> {
+        let bundles = self.head.size / WIDTH;
+        if self.tabled == bundles || self.indexed < self.head.size {
+            return Ok(());
+        }
+
+        let is_complete = self.shared.reader()?.update_tables();
+        // A failure is repeated only after the next bundle, because a table takes long to build.
+        if is_complete != Ok(false) {
+            self.tabled = bundles;
+        }
+        is_complete.map(drop)
+    }
+
     fn catch_up_index(&mut self) -> Result<(), Error> {
+        if self.indexed >= self.head.size {
+            return Ok(());
+        }
         let reader = self.shared.reader()?;
         self.indexed = self.indexed.max(reader.range().start);
         let records = reader.entries(self.indexed).take(CATCH_UP);

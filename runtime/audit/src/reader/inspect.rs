@@ -94,8 +94,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Verifies every tile and entry that the folder holds, and the side index, with one bundle in
-    /// memory at a time. Entries that were moved to an archive are not verified.
+    /// Verifies every tile and entry that the folder holds, the side index and the request tables,
+    /// with one bundle or table in memory at a time. Archived entries are not verified.
     ///
     /// # Errors
     /// [`Error::Damaged`] with the first invalid file and entry.
@@ -104,7 +104,8 @@ impl Reader {
         for n in 0..self.size() / (WIDTH * WIDTH) {
             self.tiles.tile(1, n)?;
         }
-        self.verify_bundles(self.bundles(self.range.start))
+        self.verify_bundles(self.bundles(self.range.start))?;
+        self.verify_tables()
     }
 
     pub(crate) fn verify_bundles(&self, bundles: impl Iterator<Item = u64>) -> Result<(), Error> {
@@ -112,12 +113,12 @@ impl Reader {
         for n in bundles {
             let bundle = self.tiles.bundle(n)?;
             let entries = bundle.entries().zip(n.saturating_mul(WIDTH)..u64::MAX);
-            for ((bytes, index), row) in entries.zip(rows.of(n)?) {
+            for ((bytes, index), row) in entries.zip(rows.of(n)) {
                 if row != index::UNKNOWN
                     && row != index::row(&IndexedEntry::new(index, bytes).entry)
                 {
                     return Err(Error::Damaged {
-                        path: rows.path,
+                        path: self.dir.join(disk::INDEX),
                         entry: Some(index),
                         problem: format!(
                             "it hides entry {index} from searches; remove the file, and the next start rebuilds it"

@@ -8,6 +8,7 @@ mod crashes;
 mod interop;
 mod lost_files;
 mod reading;
+mod request_tables;
 
 use std::fs;
 use std::ops::Range;
