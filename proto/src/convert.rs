@@ -151,6 +151,9 @@ pub const fn failure_code(code: Code) -> FailureCode {
 /// intent has this hash.
 pub const OLDEST_ENTRY: [u8; 32] = *b"quorate/audit/v1/oldest-entry\0\0\0";
 
+/// The most requests whose shares one call proves.
+pub const MAX_PROVED_REQUESTS: usize = 128;
+
 /// The hint for an idempotency key that another request already uses.
 pub const KEY_TAKEN_HINT: &str = "check that request: it may have been signed whatever its state, so a payment that is submitted again may be paid twice";
 

@@ -32,6 +32,7 @@ use crate::world::{TestCluster, WAIT_TIMEOUT, poll};
 async fn every_party_records_a_payment_and_the_others_cosign_it() {
     let mut world = TestCluster::new(1_000_000, 1_000).await;
     let paid = a_payment_is_proved_at_all_parties(&mut world).await;
+    one_call_proves_the_shares_of_many_requests(&world, &paid).await;
     nodes_and_invalid_queries_are_refused(&world).await;
     a_crash_duplicates_no_entry_and_a_store_rollback_is_logged(&mut world, &paid).await;
     a_rolled_back_log_is_not_cosigned(&mut world, &paid).await;
@@ -99,6 +100,29 @@ async fn a_payment_is_proved_at_all_parties(world: &mut TestCluster) -> Prepared
     request
 }
 
+async fn one_call_proves_the_shares_of_many_requests(world: &TestCluster, paid: &Prepared) {
+    let nodes = world.cluster.made().cluster.nodes.iter();
+    let trust = Trust::new(world.cluster.id(), nodes.map(|node| (node.index, node.identity)));
+    let id = *paid.id().as_bytes();
+    let request_ids = vec![vec![7; 32].into(), id.to_vec().into()];
+    let answer = caller(world).prove_shares(v1::SharesQuery { request_ids }).await;
+    let logs = answer.expect("proofs").into_inner().logs;
+    assert_eq!(Vec::from_iter(logs.iter().map(|log| log.node)), [1, 2, 3]);
+
+    let mut signers = 0;
+    for log in logs {
+        let [unknown, share] = log.proofs.try_into().expect("a text for each request");
+        assert_eq!(unknown, "");
+        if !share.is_empty() {
+            let proven = share.parse::<Proof>().expect("a proof").verify(&trust).expect("valid");
+            let entry = proven.record.entry;
+            assert_eq!((entry.kind, entry.request), (Kind::SHARE, Some(id)));
+            signers += 1;
+        }
+    }
+    assert_eq!(signers, 2);
+}
+
 async fn nodes_and_invalid_queries_are_refused(world: &TestCluster) {
     let mut node = service(world, &world.cluster.layout().node(1));
     let refused = node.list_logs(v1::LogsQuery {}).await.expect_err("refused");
@@ -107,6 +131,14 @@ async fn nodes_and_invalid_queries_are_refused(world: &TestCluster) {
         let query = v1::RequestQuery { request_id: id.into() };
         let refused = caller(world).prove_request(query).await.expect_err("refused");
         assert_eq!(refused.code(), code);
+    }
+
+    let refused = node.prove_shares(v1::SharesQuery::default()).await.expect_err("refused");
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    for (length, count, code) in [(1, 1, Code::InvalidArgument), (32, 129, Code::OutOfRange)] {
+        let request_ids = vec![vec![7; length].into(); count];
+        let refused = caller(world).prove_shares(v1::SharesQuery { request_ids }).await;
+        assert_eq!(refused.expect_err("refused").code(), code);
     }
 }
 

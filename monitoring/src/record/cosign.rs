@@ -15,9 +15,12 @@ use std::{
 };
 
 use quorate_audit::{
-    Checkpoint, Cosignature, CosigningRefusal, Kind, Offer, Origin, Party, Witness,
+    Checkpoint, Cosignature, CosigningRefusal, Kind, Log, Offer, Origin, Party, Witness,
 };
-use quorate_proto::v1::{WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
+use quorate_proto::{
+    convert::MAX_PROVED_REQUESTS,
+    v1::{LogProofs, WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict},
+};
 
 use super::{Health, OpenLog, Recorder, lock, prove};
 
@@ -125,7 +128,7 @@ impl Recorder {
             let _failing = self.flush().await;
         }
 
-        let permit = if call.request_id.is_empty() {
+        let permit = if call.request_id.is_empty() && call.shares_of.is_empty() {
             None
         } else {
             Some(Arc::clone(&self.0.searches).acquire_owned().await.ok()?)
@@ -141,7 +144,7 @@ impl Recorder {
     }
 
     /// Stores the call's cosignatures, cosigns its offers, makes this log's offers, and proves the
-    /// entries of the request that the call names.
+    /// entries of the requests that the call names.
     fn answer_blocking(&self, open: &OpenLog, call: &WitnessCall) -> WitnessAnswer {
         for text in call.cosignatures.iter().take(MAX_ITEMS) {
             self.store_cosignature(open, text);
@@ -159,15 +162,20 @@ impl Recorder {
         });
         let offers = offers.collect();
 
-        let id = <[u8; 32]>::try_from(call.request_id.as_ref()).ok();
-        let proofs = id.and_then(|id| {
-            let budget = usize::try_from(call.proof_bytes).unwrap_or(usize::MAX);
-            prove::request(&open.log, &id, budget.min(MESSAGE_BYTES / 2))
-                .inspect_err(|error| self.report_failure("no-proof", error))
-                .ok()
-        });
-
+        let proofs = self.prove(&open.log, call);
         WitnessAnswer { checkpoint: checkpoint.to_string(), verdicts, offers, proofs }
+    }
+
+    fn prove(&self, log: &Log, call: &WitnessCall) -> Option<LogProofs> {
+        let budget = usize::try_from(call.proof_bytes).unwrap_or(usize::MAX).min(MESSAGE_BYTES / 2);
+        let proofs = if call.shares_of.is_empty() {
+            prove::request(log, call.request_id.as_ref().try_into().ok()?, budget)
+        } else {
+            let ids = call.shares_of.iter().take(MAX_PROVED_REQUESTS);
+            let ids: Option<Vec<_>> = ids.map(|id| id.as_ref().try_into().ok()).collect();
+            prove::shares(log, &ids?, budget)
+        };
+        proofs.inspect_err(|error| self.report_failure("no-proof", error)).ok()
     }
 
     fn store_cosignature(&self, open: &OpenLog, text: &str) {

@@ -1,4 +1,4 @@
-//! Finds the audit entries about one request, and proves that each is in the log.
+//! Finds the audit entries about requests, and proves that each is in the log.
 
 use quorate_audit::{Kind, Log};
 use quorate_proto::{convert::OLDEST_ENTRY, v1::LogProofs};
@@ -40,4 +40,31 @@ pub(super) fn request(
         left_out: u32::try_from(found.saturating_sub(proofs.len())).unwrap_or(u32::MAX),
         proofs: proofs.into_iter().map(|(_, proof)| proof).collect(),
     })
+}
+
+/// Returns the proof of each request's first share, or empty text if it has none or `budget` bytes
+/// are spent. This blocks.
+pub(super) fn shares(
+    log: &Log,
+    ids: &[[u8; 32]],
+    budget: usize,
+) -> Result<LogProofs, quorate_audit::Error> {
+    let reader = log.reader()?;
+    let mut budget = budget.saturating_sub(FRAMING.saturating_mul(ids.len()));
+    let mut proofs = vec![String::new(); ids.len()];
+
+    for record in reader.entries_of(ids) {
+        let record = record?;
+        let position = ids.iter().position(|id| record.entry.request == Some(*id));
+        if let Some(proof) = position.and_then(|position| proofs.get_mut(position))
+            && proof.is_empty()
+            && record.entry.kind == Kind::SHARE
+        {
+            let text = reader.prove(record.index)?.to_string();
+            let Some(left) = budget.checked_sub(text.len()) else { break };
+            budget = left;
+            *proof = text;
+        }
+    }
+    Ok(LogProofs { proofs, ..LogProofs::default() })
 }

@@ -5210,6 +5210,11 @@ pub struct LogWitness {
     #[prost(enumeration = "WitnessRefusal", tag = "4")]
     pub refusal: i32,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharesQuery {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub request_ids: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RequestProof {
     /// the coordinator's and that of every node that has answered
@@ -5239,7 +5244,7 @@ pub struct LogProofs {
     #[prost(uint32, tag = "3")]
     pub left_out: u32,
 }
-/// A node processes the fields in order. Each list has at most 64 items.
+/// A node processes the fields in order. Each list of texts has at most 64 items.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WitnessCall {
     /// put all entries under a checkpoint now
@@ -5260,6 +5265,9 @@ pub struct WitnessCall {
     /// the size limit of the proofs
     #[prost(uint32, tag = "6")]
     pub proof_bytes: u32,
+    /// instead of `request_id`: the requests of a ProveShares call
+    #[prost(bytes = "bytes", repeated, tag = "7")]
+    pub shares_of: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WitnessAnswer {
@@ -5448,6 +5456,30 @@ pub mod audit_client {
                 .insert(GrpcMethod::new("quorate.v1.Audit", "ProveRequest"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns one text from each node's log for each request, in order: the proof of its first share
+        /// entry, or empty text. That is no evidence of absence, because the proof may not have fitted. It
+        /// collects no cosignatures, and sets only `logs` and `silent`.
+        pub async fn prove_shares(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SharesQuery>,
+        ) -> std::result::Result<tonic::Response<super::RequestProof>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Audit/ProveShares",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Audit", "ProveShares"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5473,6 +5505,13 @@ pub mod audit_server {
         async fn prove_request(
             &self,
             request: tonic::Request<super::RequestQuery>,
+        ) -> std::result::Result<tonic::Response<super::RequestProof>, tonic::Status>;
+        /// Returns one text from each node's log for each request, in order: the proof of its first share
+        /// entry, or empty text. That is no evidence of absence, because the proof may not have fitted. It
+        /// collects no cosignatures, and sets only `logs` and `silent`.
+        async fn prove_shares(
+            &self,
+            request: tonic::Request<super::SharesQuery>,
         ) -> std::result::Result<tonic::Response<super::RequestProof>, tonic::Status>;
     }
     /// Admits clients and operators.
@@ -5623,6 +5662,49 @@ pub mod audit_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ProveRequestSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Audit/ProveShares" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProveSharesSvc<T: Audit>(pub Arc<T>);
+                    impl<T: Audit> tonic::server::UnaryService<super::SharesQuery>
+                    for ProveSharesSvc<T> {
+                        type Response = super::RequestProof;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SharesQuery>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Audit>::prove_shares(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProveSharesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

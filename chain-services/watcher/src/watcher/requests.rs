@@ -36,7 +36,7 @@ use super::{
 };
 
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);
-/// Requests can be stored out of order, so each listing reads this many milliseconds again.
+/// Requests can be stored out of order, so a listing reads this many milliseconds again.
 const OVERLAP_MS: u64 = 2_000;
 /// The overlap of the listing before an alert. It also covers the clocks of other coordinators.
 const ALERT_OVERLAP_MS: u64 = 120_000;
@@ -134,8 +134,9 @@ async fn index_entry(client: &Client, status: &Status) -> Result<Option<IndexedR
     }))
 }
 
-/// Indexes the requests since the last listing; the first one reads all.
-async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<(), StepError> {
+/// Indexes the requests since the last listing; the first one reads all. Returns the time of the
+/// newest request.
+async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<u64, StepError> {
     let client = &watcher.cluster.client;
     let database = &watcher.database;
     let mut newest_ms = database.transact(request_index::indexed_ms).await?;
@@ -153,14 +154,15 @@ async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<(), StepEr
         database.transact(move |tx| request_index::add(tx, &entries)).await?;
         if page.next.is_empty() {
             database.transact(move |tx| request_index::raise_indexed_ms(tx, newest_ms)).await?;
-            return Ok(());
+            return Ok(newest_ms);
         }
         query.page = page.next;
     }
 }
 
-/// Indexes the attempts with an outflow's transaction hash. Lists of requests omit attempts.
-async fn index_attempts(watcher: &Watcher, outflow: &Outflow) -> Result<(), StepError> {
+/// Indexes the attempts with an outflow's transaction hash, and returns the ids of the released
+/// ones. Lists of requests omit attempts.
+async fn index_attempts(watcher: &Watcher, outflow: &Outflow) -> Result<Vec<RequestId>, StepError> {
     let client = &watcher.cluster.client;
     let hash = &outflow.movement.transaction;
     let mut query = TransferQuery::default();
@@ -170,14 +172,19 @@ async fn index_attempts(watcher: &Watcher, outflow: &Outflow) -> Result<(), Step
     let transfers = unless_refused(client.list_transfers(&query).await)?.map(|page| page.transfers);
 
     let mut entries = Vec::new();
+    let mut released = Vec::new();
     for attempt in transfers.into_iter().flatten().flat_map(|transfer| transfer.attempts) {
         // A guardian is not told hashes that are signatures.
         let may_match = attempt.transaction_hash.is_empty() || attempt.transaction_hash == *hash;
         if may_match && let Some(status) = unless_refused(client.status(attempt.id).await)? {
             entries.extend(index_entry(client, &status).await?);
+            if status.state == State::Released {
+                released.push(attempt.id);
+            }
         }
     }
-    Ok(watcher.database.transact(move |tx| request_index::add(tx, &entries)).await?)
+    watcher.database.transact(move |tx| request_index::add(tx, &entries)).await?;
+    Ok(released)
 }
 
 /// Returns whether a request is for an outflow's address. An EVM transaction does not name its
@@ -204,8 +211,13 @@ async fn is_sender(watcher: &Watcher, outflow: &Outflow, selector: &str) -> Resu
     Ok(wallet.is_some_and(|wallet| wallet.address == *address))
 }
 
-/// Returns the indexed request that is most likely to have been signed.
-async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Finding>, StepError> {
+/// Returns the indexed request that is most likely to have been signed. The coordinator is not
+/// asked again about those in `released`.
+async fn best_match(
+    watcher: &Watcher,
+    outflow: &Outflow,
+    released: &[RequestId],
+) -> Result<Option<Finding>, StepError> {
     let Some(directory) = watcher.directories.get(outflow.chain) else { return Ok(None) };
     let owned = outflow.clone();
     let quorum = directory.quorum;
@@ -219,6 +231,9 @@ async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Findi
         }
         let is_partial = Some(fingerprint) != outflow.movement.exact;
         let finding = Some(Finding::Matched { request: id, is_partial });
+        if released.contains(&RequestId::from_bytes(id)) {
+            return Ok(finding);
+        }
         let status = watcher.cluster.client.status(RequestId::from_bytes(id)).await;
         match unless_refused(status)?.map(|status| status.state) {
             Some(State::Released) => return Ok(finding),
@@ -254,13 +269,13 @@ async fn look_up(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Finding>
         _ => {}
     }
 
-    let found = best_match(watcher, outflow).await?;
+    let found = best_match(watcher, outflow, &[]).await?;
     if matches!(found, Some(Finding::Matched { .. })) || movement.kind != MovementKind::Transaction
     {
         return Ok(found);
     }
-    index_attempts(watcher, outflow).await?;
-    best_match(watcher, outflow).await
+    let released = index_attempts(watcher, outflow).await?;
+    best_match(watcher, outflow, &released).await
 }
 
 /// Stores a finding, unless the outflow's chain has no directory yet.
@@ -285,11 +300,29 @@ pub(super) async fn due(
     Ok(all)
 }
 
+/// The last listing of the newest requests.
+#[derive(Clone, Copy)]
+struct Listing {
+    began: Instant,
+    newest_ms: u64,
+    /// The end of the first listing that had this newest request.
+    newest_since: Instant,
+}
+
+impl Listing {
+    /// Returns the overlap of the next listing. Once a listing has waited out the overlap, no more
+    /// is needed, or a payout's last rows would be read again for each block.
+    fn next_overlap_ms(&self) -> u64 {
+        let waited = self.began.saturating_duration_since(self.newest_since);
+        if waited > Duration::from_millis(OVERLAP_MS) { 0 } else { OVERLAP_MS }
+    }
+}
+
 /// Matches new outflows to requests. It never waits for the nodes, so that a theft is not queued
 /// behind the verification of ordinary payments.
 #[derive(Default)]
 pub(super) struct Matcher {
-    indexed_at: Option<Instant>,
+    listing: Option<Listing>,
 }
 
 impl Task for Matcher {
@@ -299,9 +332,16 @@ impl Task for Matcher {
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
         let new = due(watcher, MovementState::New).await?;
-        if !new.is_empty() || self.indexed_at.is_none_or(|at| at.elapsed() > INDEX_INTERVAL) {
-            index_requests(watcher, OVERLAP_MS).await?;
-            self.indexed_at = Some(Instant::now());
+        if !new.is_empty() || self.listing.is_none_or(|last| last.began.elapsed() > INDEX_INTERVAL)
+        {
+            let began = Instant::now();
+            let overlap_ms = self.listing.map_or(OVERLAP_MS, |last| last.next_overlap_ms());
+            let newest_ms = index_requests(watcher, overlap_ms).await?;
+            let newest_since = match self.listing {
+                Some(last) if last.newest_ms == newest_ms => last.newest_since,
+                _ => Instant::now(),
+            };
+            self.listing = Some(Listing { began, newest_ms, newest_since });
         }
         if new.is_empty() {
             return Ok(Wait::ForChange);
@@ -324,7 +364,7 @@ impl Task for Matcher {
             index_requests(watcher, ALERT_OVERLAP_MS).await?;
         }
         for outflow in unmatched {
-            let finding = best_match(watcher, outflow).await?.unwrap_or(Finding::Unsigned);
+            let finding = best_match(watcher, outflow, &[]).await?.unwrap_or(Finding::Unsigned);
             record(watcher, outflow.clone(), finding).await?;
         }
 
@@ -332,5 +372,20 @@ impl Task for Matcher {
             Some(error) => Err(error),
             None => Ok(Wait::None),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listings_overlap_until_one_has_begun_after_every_late_request() {
+        let newest_since = Instant::now();
+        let after = |ms| {
+            let began = newest_since + Duration::from_millis(ms);
+            Listing { began, newest_ms: 1, newest_since }.next_overlap_ms()
+        };
+        assert_eq!([0, OVERLAP_MS, OVERLAP_MS + 1].map(after), [OVERLAP_MS, OVERLAP_MS, 0]);
     }
 }

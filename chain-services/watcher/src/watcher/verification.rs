@@ -1,6 +1,9 @@
 //! Checks in the nodes' signed logs that they released their shares of an outflow's request.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures_util::{StreamExt as _, stream};
 use quorate_audit::{IndexedEntry, Kind, Party, Proof};
@@ -10,7 +13,10 @@ use quorate_chain_access::{
 };
 use quorate_client::{Error, Fix, RequestId};
 use quorate_policy::{cluster::ClusterFile, evaluate::MAX_SKEW_MS};
-use quorate_proto::{convert::OLDEST_ENTRY, v1};
+use quorate_proto::{
+    convert::{MAX_PROVED_REQUESTS, OLDEST_ENTRY},
+    v1,
+};
 
 use super::{
     StepError, Task, Wait, Watcher, requests,
@@ -25,6 +31,8 @@ use super::{
 const LOG_TARGET: &str = "quorate_relayer::watcher::verification";
 
 const CONCURRENT_PROOFS: usize = 8;
+/// The pause after a batch that is not full, in which the outflows of a block gather.
+const BATCH_PAUSE: Duration = Duration::from_millis(250);
 
 /// The nodes' evidence about a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,6 +121,37 @@ async fn fetch(watcher: &Watcher, request: Digest) -> Result<v1::RequestProof, E
     }
 }
 
+/// Fetches the proofs of the shares of many requests in one call. Returns none if that fails, as it
+/// does at a coordinator of an earlier release.
+async fn fetch_shares(watcher: &Watcher, requests: &[Digest]) -> v1::RequestProof {
+    let client = &watcher.cluster.client;
+    let request_ids = requests.iter().map(|id| id.to_vec().into()).collect();
+    let mut service = client.audit_api();
+    let call = service.prove_shares(v1::SharesQuery { request_ids });
+    client.with_extended_timeout(Duration::ZERO, call).await.unwrap_or_default()
+}
+
+/// Returns the evidence of the requests that an answer of [`fetch_shares`] proves to be signed. It
+/// says nothing about the others.
+fn signed_among(
+    cluster: &ClusterFile,
+    requests: &[Digest],
+    answer: &v1::RequestProof,
+) -> BTreeMap<Digest, Evidence> {
+    let mut signed = BTreeMap::new();
+    for (position, request) in requests.iter().enumerate() {
+        let logs = answer.logs.iter().map(|log| v1::LogProofs {
+            proofs: Vec::from_iter(log.proofs.get(position).cloned()),
+            ..*log
+        });
+        let own = v1::RequestProof { logs: logs.collect(), ..v1::RequestProof::default() };
+        if let evidence @ Evidence::Signed(_) = weigh(cluster, request, &own, &BTreeSet::new()) {
+            signed.insert(*request, evidence);
+        }
+    }
+    signed
+}
+
 /// Collects the evidence about a request of this time. A log that was archived or started anew since
 /// then is no evidence that its node did not sign.
 async fn collect(
@@ -141,10 +180,12 @@ async fn collect(
     Ok(weigh(cluster, &request, &answer, &late_logs))
 }
 
-/// Collects the evidence about an outflow's request, and records the finding.
+/// Records the finding about an outflow. Unless `signed` has its request, it first collects the
+/// evidence.
 async fn verify(
     watcher: &Watcher,
     cluster: &ClusterFile,
+    signed: &BTreeMap<Digest, Evidence>,
     outflow: Outflow,
 ) -> Result<(), StepError> {
     let Some(request) = outflow.request else { return Ok(()) };
@@ -152,7 +193,11 @@ async fn verify(
     let created_ms =
         watcher.database.transact(move |tx| request_index::requested_ms(tx, &own)).await?;
 
-    let evidence = collect(watcher, cluster, request, created_ms).await.unwrap_or_else(|error| {
+    let evidence = match signed.get(&request) {
+        Some(evidence) => Ok(*evidence),
+        None => collect(watcher, cluster, request, created_ms).await,
+    };
+    let evidence = evidence.unwrap_or_else(|error| {
         tracing::debug!(target: LOG_TARGET, %error, "failed to fetch the nodes' logs of a request");
         Evidence::Incomplete
     });
@@ -192,12 +237,19 @@ impl Task for Verifier {
 
         let cluster =
             watcher.cluster.policy().without_retired_nodes(watcher.cluster.client.cluster());
-        let checks: Vec<_> =
-            matched.into_iter().map(|outflow| verify(watcher, &cluster, outflow)).collect();
+        let ids: BTreeSet<_> = matched.iter().filter_map(|outflow| outflow.request).collect();
+        let ids: Vec<_> = ids.into_iter().take(MAX_PROVED_REQUESTS).collect();
+        let signed = signed_among(&cluster, &ids, &fetch_shares(watcher, &ids).await);
+
+        let is_full = matched.len() >= MAX_PROVED_REQUESTS;
+        let checks: Vec<_> = matched
+            .into_iter()
+            .map(|outflow| verify(watcher, &cluster, &signed, outflow))
+            .collect();
         let mut results = stream::iter(checks).buffer_unordered(CONCURRENT_PROOFS);
         while let Some(result) = results.next().await {
             result?;
         }
-        Ok(Wait::None)
+        Ok(if is_full { Wait::None } else { Wait::For(BATCH_PAUSE) })
     }
 }

@@ -15,7 +15,7 @@ impl Client {
     /// # Errors
     /// The coordinator is unavailable.
     pub async fn logs(&self) -> Result<v1::LogList, Error> {
-        self.with_timeout(self.audit().list_logs(v1::LogsQuery {})).await
+        self.with_timeout(self.audit_api().list_logs(v1::LogsQuery {})).await
     }
 
     /// Returns inclusion proofs for all entries about a request, and the statements signed about
@@ -24,7 +24,7 @@ impl Client {
     /// # Errors
     /// As [`Self::logs`].
     pub async fn prove_request(&self, id: RequestId) -> Result<v1::RequestProof, Error> {
-        self.with_timeout(self.audit().prove_request(query(id))).await
+        self.with_timeout(self.audit_api().prove_request(query(id))).await
     }
 
     /// Returns the gRPC client of the receipts service, on the client's failover channel.
@@ -34,7 +34,10 @@ impl Client {
         ReceiptsClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
-    fn audit(&self) -> AuditClient<Channel> {
+    /// Returns the gRPC client of the audit service, on the client's failover channel.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn audit_api(&self) -> AuditClient<Channel> {
         AuditClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 }

@@ -1,4 +1,4 @@
-//! Collects the entries of all logs about one request, with inclusion proofs. The coordinator is
+//! Collects the entries of all logs about requests, with inclusion proofs. The coordinator is
 //! not trusted for any of them.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -76,25 +76,50 @@ impl Audit {
             }
         }
 
+        let request_id = Bytes::copy_from_slice(id.as_bytes());
+        let call = WitnessCall { request_id, ..WitnessCall::default() };
+        self.search_logs(self.parties().collect(), call, &mut proof).await;
+
+        if record.is_none() && proof.logs.iter().all(|log| log.proofs.is_empty()) {
+            return Err(unknown());
+        }
+        if !may_see_signatures(record.as_ref().map_or(&[], |record| &record.status.signed_intent)) {
+            proof.logs.retain(|log| log.node != u32::from(COORDINATOR));
+        }
+        Ok(proof)
+    }
+
+    /// Asks each node, in one call, for the proofs of its shares of these requests.
+    pub(crate) async fn prove_shares(&self, ids: Vec<Bytes>) -> v1::RequestProof {
+        let nodes = self.parties().filter(|number| *number != COORDINATOR).collect();
+        let call = WitnessCall { publish: true, shares_of: ids, ..WitnessCall::default() };
+        let mut proof = v1::RequestProof::default();
+        self.search_logs(nodes, call, &mut proof).await;
+        proof
+    }
+
+    /// Adds each party's answer to `proof`, or lists it as silent.
+    async fn search_logs(
+        &self,
+        parties: Vec<u16>,
+        mut call: WitnessCall,
+        proof: &mut v1::RequestProof,
+    ) {
         // Each party gets an equal share of the response size, so that none crowds out the others.
         let bytes_left =
             limits::ANSWER.saturating_sub(limits::SMALL).saturating_sub(proof.encoded_len());
-        let bytes_per_party = bytes_left.checked_div(self.parties().count()).unwrap_or_default();
-        let call = WitnessCall {
-            request_id: Bytes::copy_from_slice(id.as_bytes()),
-            proof_bytes: u32::try_from(bytes_per_party).unwrap_or(u32::MAX),
-            ..WitnessCall::default()
-        };
+        let bytes_per_party = bytes_left.checked_div(parties.len()).unwrap_or_default();
+        call.proof_bytes = u32::try_from(bytes_per_party).unwrap_or(u32::MAX);
 
         let mut searches = Vec::new();
-        for number in self.parties() {
+        for &number in &parties {
             let search = self.ask_party(number, call.clone());
             searches.push(self.searches.run(number, search));
         }
         let answers = join_all(searches).await;
         let mut answers: BTreeMap<_, _> = answers.into_iter().flatten().collect();
 
-        for number in self.parties() {
+        for number in parties {
             let proofs = answers.remove(&number).and_then(|answer| answer.proofs);
             let node = number.into();
             match proofs {
@@ -105,14 +130,6 @@ impl Audit {
                 _ => proof.silent.push(node),
             }
         }
-
-        if record.is_none() && proof.logs.iter().all(|log| log.proofs.is_empty()) {
-            return Err(unknown());
-        }
-        if !may_see_signatures(record.as_ref().map_or(&[], |record| &record.status.signed_intent)) {
-            proof.logs.retain(|log| log.node != u32::from(COORDINATOR));
-        }
-        Ok(proof)
     }
 
     /// Reads a request, which may be missing: the logs outlive archived and lost requests.
