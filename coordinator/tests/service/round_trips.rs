@@ -110,7 +110,7 @@ fn recipient(number: u8) -> Address {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_payment_takes_ten_alone_and_five_and_a_half_under_load() {
+async fn a_payment_takes_eight_alone_and_two_and_a_half_under_load() {
     let Some(url) = database() else { return };
     let deployment = Deployment::start(url).await;
     let Deployment { cluster, running, .. } = &deployment;
@@ -129,7 +129,7 @@ async fn a_payment_takes_ten_alone_and_five_and_a_half_under_load() {
 
     // The stages are submission, substitution of signers and release.
     let busy = deployment.measure(join_all((17..=80).map(&pay))).await;
-    assert!((busy.reads + 3.0 * PER_COMMIT) / 64.0 <= 5.5, "{busy:?}");
+    assert!((busy.reads + 3.0 * PER_COMMIT) / 64.0 <= 2.5, "{busy:?}");
 
     let one_by_one = async {
         for number in 81..=96 {
@@ -138,11 +138,11 @@ async fn a_payment_takes_ten_alone_and_five_and_a_half_under_load() {
     };
     let alone = deployment.measure(one_by_one).await;
     // Rounding down leaves out rare work, such as preparing another shape of an index statement.
-    assert!(((alone.reads + alone.commits * PER_COMMIT) / 16.0).floor() <= 10.0, "{alone:?}");
+    assert!(((alone.reads + alone.commits * PER_COMMIT) / 16.0).floor() <= 8.0, "{alone:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transfer_takes_twenty_under_load() {
+async fn a_transfer_takes_nine_under_load() {
     let Some(url) = database() else { return };
     let deployment = Deployment::start(url).await;
     let Deployment { cluster, running, .. } = &deployment;
@@ -166,5 +166,5 @@ async fn a_transfer_takes_twenty_under_load() {
 
     // The stages are submission, announcement, attempt, substitution, release and three reports.
     let busy = deployment.measure(join_all((5..=36).map(&pay))).await;
-    assert!((busy.reads + 8.0 * PER_COMMIT) / 32.0 <= 20.0, "{busy:?}");
+    assert!((busy.reads + 8.0 * PER_COMMIT) / 32.0 <= 9.0, "{busy:?}");
 }

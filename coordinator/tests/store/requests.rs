@@ -124,7 +124,9 @@ pub(super) async fn a96_a_conflict_key_is_held_until_its_request_expires(backend
         let seen = Arc::clone(seen);
         Arc::new(move |case: &Case<'_>| {
             let holder = case.ledger.holder(&name, case.now_ms);
-            seen.lock().push(holder);
+            if !case.books.is_rehearsal() {
+                seen.lock().push(holder);
+            }
             judgement(match holder {
                 Some(_) => Decision::Deny(vec![reason("conflict")]),
                 None => Decision::Approve(vec![debit(1)], vec![name]),

@@ -64,7 +64,7 @@ impl QueueAccess {
                 let reasons = reasons.iter().map(waiting).collect();
                 judgement.decision = Decision::Wait(reasons, v1::Needs::default());
             }
-            _ if self.is_dry_run => {}
+            _ if self.is_dry_run || case.books.is_rehearsal() => {}
             // A transfer that waits without a reason is ready.
             (Some(PayloadKind::Transfer), Decision::Wait(reasons, _))
                 if reasons.is_empty() && !has_reserved_attempt =>

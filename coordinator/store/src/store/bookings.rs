@@ -109,6 +109,12 @@ pub trait Books {
         false
     }
 
+    /// Returns whether the store runs the judge only to learn what it reads. The ledger then appears
+    /// empty, the judgement is discarded, and the judge must change nothing outside the store.
+    fn is_rehearsal(&self) -> bool {
+        false
+    }
+
     /// Reports the digests of the request's conflict keys, which the store keeps whatever the
     /// decision.
     fn report_conflict_keys(&self, _keys: &[[u8; 32]]) {}

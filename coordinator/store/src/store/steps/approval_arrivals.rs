@@ -3,7 +3,7 @@
 
 use prost::{Message as _, bytes::Bytes};
 
-use super::{NewApproval, RequestId, StoreError, ledger::View, params};
+use super::{NewApproval, RequestId, StoreError, ledger::View, params, read_cache::BoundQuery};
 
 /// The field that follows an encoded `ApprovalInfo` in the column `info`. Readers of that message
 /// skip it.
@@ -31,7 +31,7 @@ impl View<'_> {
         let mut queries = Vec::new();
         for id in embedded.iter().copied().chain([self.own]).chain(predecessor) {
             let sql = "SELECT statement, info FROM approval WHERE request = ?";
-            queries.push(self.db.ask(sql, params![id.as_bytes()])?);
+            queries.push(self.reads.take(BoundQuery::new(sql, params![id.as_bytes()]))?);
         }
 
         let mut arrivals = Vec::new();

@@ -36,7 +36,7 @@ pub(super) fn record(
 }
 
 /// Selects the request, other than `own`, that has the row of a digest.
-pub(super) fn holder_query(own: RequestId, digest: &[u8; 32]) -> BoundQuery {
+fn holder_query(own: RequestId, digest: &[u8; 32]) -> BoundQuery {
     let sql = "SELECT request FROM spent WHERE raw_hash = ? AND request <> ?";
     BoundQuery::new(sql, params![digest, own.as_bytes()])
 }
@@ -55,6 +55,7 @@ pub(super) fn find(
     let Some(nonce) = account_nonce(uses) else {
         return holder(raw_hash);
     };
+    view.reads.prefetch(holder_query(view.own, raw_hash))?;
     if let Some(other) = holder(&sender_digest(raw_hash, &nonce))? {
         return Ok(Some(other));
     }

@@ -20,7 +20,7 @@ use super::{
     read_cache::{BoundQuery, ReadCache},
     to_sql,
 };
-use crate::store::{NewRequest, bookings::Plan};
+use crate::store::bookings::Plan;
 
 /// The ledger inside the caller's transaction, excluding one request's debits.
 ///
@@ -81,19 +81,16 @@ impl<'c> View<'c> {
         }
     }
 
-    /// Like [`Self::new`], for a request that is being submitted. It asks at once for a duplicate of
-    /// the transaction, so nothing may be debited or refunded while the view exists.
-    pub(super) fn of_new(db: &'c dyn Database, new: &NewRequest) -> Result<Self, StoreError> {
-        let view = Self { is_new: true, ..Self::new(db, new.id) };
-        view.reads.prefetch(duplicates::holder_query(new.id, &new.transaction))?;
-        Ok(view)
+    /// Like [`Self::new`], for a request that is being submitted.
+    pub(super) fn of_new(db: &'c dyn Database, own: RequestId) -> Self {
+        Self { is_new: true, ..Self::new(db, own) }
     }
 
-    /// Returns the judge's findings, or the first error that occurred while the view was used.
-    pub(super) fn finish(self) -> Result<Findings, StoreError> {
-        match self.failure.into_inner() {
+    /// Takes the judge's findings, or the first error that occurred while the view was used.
+    pub(super) fn finish(&self) -> Result<Findings, StoreError> {
+        match self.failure.take() {
             Some(error) => Err(error),
-            None => Ok(self.findings.into_inner()),
+            None => Ok(self.findings.take()),
         }
     }
 
@@ -209,7 +206,7 @@ impl LastDebit {
 pub(super) struct NewDebits<'db> {
     db: &'db dyn Database,
     id: RequestId,
-    existing: Deferred<'db, Option<Row>>,
+    existing: Deferred<'db, Vec<Row>>,
     scopes: Vec<ScopeDebit<'db>>,
 }
 
@@ -220,20 +217,16 @@ struct ScopeDebit<'db> {
 }
 
 impl<'db> NewDebits<'db> {
-    pub(super) fn prepare(
-        db: &'db dyn Database,
-        id: RequestId,
-        debits: &[Debit],
-    ) -> Result<Self, StoreError> {
-        let existing =
-            db.ask_row("SELECT 1 FROM debit WHERE request = ?", params![id.as_bytes()])?;
+    pub(super) fn prepare(view: &View<'db>, debits: &[Debit]) -> Result<Self, StoreError> {
+        let sql = "SELECT 1 FROM debit WHERE request = ?";
+        let existing = view.reads.take(BoundQuery::new(sql, params![view.own.as_bytes()]))?;
         let mut scopes = Vec::new();
         for (scope, amount) in per_scope(debits) {
             let scope = scope.to_string();
-            let last = last_debit_query(&scope).ask(db)?.and_then(LastDebit::read);
+            let last = view.reads.take(last_debit_query(&scope))?.and_then(LastDebit::read);
             scopes.push(ScopeDebit { scope, amount: recorded(amount), last });
         }
-        Ok(Self { db, id, existing, scopes })
+        Ok(Self { db: view.db, id: view.own, existing, scopes })
     }
 
     /// Debits the request, unless it is already in the ledger.
@@ -246,7 +239,7 @@ impl<'db> NewDebits<'db> {
         now_ms: u64,
     ) -> Result<(), StoreError> {
         let Self { db, id, existing, scopes } = self;
-        if existing.wait()?.is_some() {
+        if !existing.wait()?.is_empty() {
             return Ok(());
         }
 

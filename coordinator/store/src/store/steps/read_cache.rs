@@ -1,9 +1,11 @@
-//! Caches the reads of one policy evaluation, during which nothing is written.
+//! Caches the reads of one policy evaluation, and of the reservation that follows it. Nothing that
+//! they show is written in between.
 //!
-//! The policy asks for one fact at a time, and for some repeatedly. The store prefetches those that
-//! usually come next, so that they share a round trip.
+//! The policy asks for one fact at a time, and each would take a round trip. A *rehearsal* runs the
+//! same code before the first round trip: it queues every query, and pretends that it has no rows.
+//! The real evaluation then finds its results here. It reads any others as it needs them.
 
-use core::cell::RefCell;
+use core::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use crate::store::{
@@ -12,7 +14,7 @@ use crate::store::{
 };
 
 /// A query with its values.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BoundQuery {
     values: Vec<Value>,
     sql: &'static str,
@@ -35,11 +37,12 @@ impl BoundQuery {
 pub(super) struct ReadCache<'db> {
     db: &'db dyn Database,
     results: RefCell<BTreeMap<BoundQuery, Deferred<'db, Vec<Row>>>>,
+    pub(super) is_rehearsal: Cell<bool>,
 }
 
 impl<'db> ReadCache<'db> {
     pub(super) const fn new(db: &'db dyn Database) -> Self {
-        Self { db, results: RefCell::new(BTreeMap::new()) }
+        Self { db, results: RefCell::new(BTreeMap::new()), is_rehearsal: Cell::new(false) }
     }
 
     /// Queues a query that may be needed soon. SQLite has no round trips to save.
@@ -53,13 +56,24 @@ impl<'db> ReadCache<'db> {
         Ok(())
     }
 
+    /// Asks for the rows of a query, and takes them out of the cache.
+    pub(super) fn take(&self, query: BoundQuery) -> Result<Deferred<'db, Vec<Row>>, StoreError> {
+        if self.is_rehearsal.get() {
+            self.prefetch(query)?;
+            return Ok(Deferred::ready(Vec::new()));
+        }
+        match self.results.borrow_mut().remove(&query) {
+            Some(result) => Ok(result),
+            None => query.ask(self.db),
+        }
+    }
+
+    /// Returns the rows of a query, and keeps them for the next caller.
     pub(super) fn rows(&self, query: BoundQuery) -> Result<Vec<Row>, StoreError> {
-        let mut results = self.results.borrow_mut();
-        let rows = match results.remove(&query) {
-            Some(result) => result.wait()?,
-            None => query.ask(self.db)?.wait()?,
-        };
-        results.insert(query, Deferred::ready(rows.clone()));
+        let rows = self.take(query.clone())?.wait()?;
+        if !self.is_rehearsal.get() {
+            self.results.borrow_mut().insert(query, Deferred::ready(rows.clone()));
+        }
         Ok(rows)
     }
 

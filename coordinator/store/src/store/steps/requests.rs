@@ -51,11 +51,12 @@ pub(in crate::store) fn submit(
     let payload = payload_of(&new.signed_intent);
     let payload = payload.as_ref();
 
-    // All reads that admit the request share one round trip.
+    // The reads that admit, evaluate and reserve the request share one round trip.
     event_table::prefetch(db)?;
     let is_full = ask_is_full(db, new.live_bound)?;
     let mut linked = admission::ask_linked(db, new.id, payload)?;
-    let view = View::of_new(db, new)?;
+    let view = View::of_new(db, new.id);
+    judging::rehearse(&view, new, judge, now_ms)?;
     if let Some(existing) = holder_of_key(db, &idempotency_key_of(new))? {
         let record = load(db, existing).map_err(|error| match error {
             StoreError::Archived { state } => StoreError::Used { existing, state },
@@ -93,7 +94,7 @@ pub(in crate::store) fn submit(
         if payload.is_none() && reach == Reach::Sign { State::Signing } else { State::Announced };
     saving::insert(db, &row, inserted_state)?;
 
-    let verdict = judging::evaluate(view, judge, None, now_ms)?;
+    let verdict = judging::evaluate(&view, judge, None, now_ms)?;
     let decision = &verdict.judgement.decision;
     if let Some(reasons) = payload.and_then(|payload| admission::refusal(payload, decision)) {
         delete(db, new.id)?;
@@ -102,17 +103,26 @@ pub(in crate::store) fn submit(
 
     let detail = submission_detail(new, payload, decision);
     event_table::append(db, "submit", Some(new.id), &detail, now_ms)?;
-    if let Some(payload) = payload {
-        admission::insert(db, linked, &row.record, payload, amount_text)?;
+    let mut written = match payload {
+        Some(payload) => admission::insert(db, linked, &row.record, payload, amount_text)?,
+        None => Vec::new(),
+    };
+    // Applying a denial changes the stored transfer.
+    if matches!(decision, Decision::Deny(_)) {
+        written.clear();
     }
 
-    let mut decided = judging::apply(db, row, payload, verdict, reach, now_ms)?;
+    let mut decided = judging::apply(&view, row, payload, verdict, reach, now_ms)?;
     if decided.record.state != inserted_state {
         save(db, &mut decided.record, now_ms)?;
     } else if decided.changed {
         saving::save_detail(db, &mut decided.record)?;
     }
-    transfers::on_request_changed(db, &decided.record, payload, now_ms)?;
+    if written.is_empty() {
+        transfers::on_request_changed(db, &decided.record, payload, now_ms)?;
+    } else {
+        admission::on_decided(db, written, &decided.record, now_ms)?;
+    }
     Ok(Decided { changed: true, ..decided })
 }
 
@@ -191,9 +201,9 @@ pub(super) fn decide(
     if let Some(Payload::Transfer(_)) = payload {
         view.has_reserved_attempt = transfers::is_reserved(db, TransferId::from_request(id))?;
     }
-    let verdict = judging::evaluate(view, judge, Some(&row.record), now_ms)?;
+    let verdict = judging::evaluate(&view, judge, Some(&row.record), now_ms)?;
 
-    let mut decided = judging::apply(db, row, payload, verdict, reach, now_ms)?;
+    let mut decided = judging::apply(&view, row, payload, verdict, reach, now_ms)?;
     decided.changed |= has_new_vote;
     if decided.changed {
         save(db, &mut decided.record, now_ms)?;

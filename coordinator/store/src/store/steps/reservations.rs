@@ -12,10 +12,16 @@ use std::collections::BTreeMap;
 use quorate_policy::{limit_counter::LimitCounter, quota_share::QuotaShare};
 
 pub(super) use self::view::NoReservations;
-use super::{Database, Deferred, RequestId, Row, StoreError, params, to_sql};
+use super::{
+    Database, Deferred, RequestId, Row, StoreError, ledger::View, params, read_cache::BoundQuery,
+    to_sql,
+};
 use crate::store::bookings::{EVERYBODY, Plan, Told, step_ms, until_ms};
 
 mod view;
+
+/// Entries by node number.
+type Counted = BTreeMap<u16, Entry>;
 
 /// A quota share in its time bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,25 +56,33 @@ impl Entry {
     }
 }
 
-/// Asks, by node, for the amount that all versions of a payment together count on a counter.
+/// Selects the rows that all versions of a payment have on a counter.
+fn counted_query(version: &[u8; 32], counter: &[u8; 32]) -> BoundQuery {
+    let sql = "SELECT node, at_ms, until_ms, part FROM booked WHERE version = ? AND meter = ?";
+    BoundQuery::new(sql, params![version, counter])
+}
+
+/// Returns, by node, the amount that those rows together count.
+fn read_counted(rows: Vec<Row>) -> Result<Counted, StoreError> {
+    let mut counted = Counted::new();
+    for mut row in rows {
+        let (node, entry) = Entry::read(&mut row)?;
+        raise(&mut counted, node, entry);
+    }
+    Ok(counted)
+}
+
+fn raise(counted: &mut Counted, node: u16, entry: Entry) {
+    let known = counted.entry(node).or_insert(entry);
+    *known = known.larger(entry);
+}
+
 fn ask_counted<'db>(
     db: &'db dyn Database,
     version: &[u8; 32],
     counter: &[u8; 32],
-) -> Result<Deferred<'db, BTreeMap<u16, Entry>>, StoreError> {
-    let rows = db.ask(
-        "SELECT node, at_ms, until_ms, part FROM booked WHERE version = ? AND meter = ?",
-        params![version, counter],
-    )?;
-    Ok(rows.and_then(|rows| {
-        let mut all: BTreeMap<u16, Entry> = BTreeMap::new();
-        for mut row in rows {
-            let (node, entry) = Entry::read(&mut row)?;
-            let known = all.entry(node).or_insert(entry);
-            *known = known.larger(entry);
-        }
-        Ok(all)
-    }))
+) -> Result<Deferred<'db, Counted>, StoreError> {
+    Ok(counted_query(version, counter).ask(db)?.and_then(read_counted))
 }
 
 /// Identifies a total: a counter's digest and a node.
@@ -79,19 +93,9 @@ struct TotalKey {
 }
 
 impl TotalKey {
-    fn ask_sum(
-        self,
-        db: &dyn Database,
-        at_ms: u64,
-    ) -> Result<Deferred<'_, QuotaShare>, StoreError> {
-        let sum = db.ask_row(
-            "SELECT part FROM booked_sum WHERE meter = ? AND node = ? AND at_ms = ?",
-            params![self.counter, self.node, to_sql(at_ms)?],
-        )?;
-        Ok(sum.and_then(|sum| match sum {
-            Some(mut row) => Ok(QuotaShare::from_be_bytes(row.take(0)?)),
-            None => Ok(QuotaShare::ZERO),
-        }))
+    fn sum_query(self, at_ms: u64) -> Result<BoundQuery, StoreError> {
+        let sql = "SELECT part FROM booked_sum WHERE meter = ? AND node = ? AND at_ms = ?";
+        Ok(BoundQuery::new(sql, params![self.counter, self.node, to_sql(at_ms)?]))
     }
 
     fn set(self, db: &dyn Database, entry: Entry) -> Result<(), StoreError> {
@@ -148,82 +152,97 @@ impl TotalKey {
             self.remove(db, entry)?;
         }
         if let Some(entry) = after {
-            let share = self.ask_sum(db, entry.at_ms)?.wait()?.saturating_add(entry.share);
-            self.set(db, Entry { share, ..entry })?;
+            self.add(db, entry, self.sum_query(entry.at_ms)?.ask(db)?.wait()?)?;
         }
         Ok(())
     }
+
+    /// Adds a quota share to its bucket, whose total [`Self::sum_query`] has returned.
+    fn add(self, db: &dyn Database, entry: Entry, mut sum: Vec<Row>) -> Result<(), StoreError> {
+        let total = match sum.pop() {
+            Some(mut row) => QuotaShare::from_be_bytes(row.take(0)?),
+            None => QuotaShare::ZERO,
+        };
+        self.set(db, Entry { share: total.saturating_add(entry.share), ..entry })
+    }
 }
 
-/// A request's new quota reservations, whose rows are queued and whose totals are not yet updated.
+/// A request's new quota reservations, with the reads that writing them needs.
 #[must_use]
 pub(super) struct Reservation<'db> {
     db: &'db dyn Database,
+    id: RequestId,
+    is_new_request: bool,
+    version: [u8; 32],
     counters: Vec<CounterChange<'db>>,
-    /// The totals of the current time bucket. Each is removed when its node's totals are written.
-    sums: BTreeMap<TotalKey, Deferred<'db, QuotaShare>>,
 }
 
-/// The amounts that a payment counts on one counter, before and after a write of its rows.
+/// The new reservations on one counter.
 struct CounterChange<'db> {
     counter: [u8; 32],
-    before: Deferred<'db, BTreeMap<u16, Entry>>,
-    after: Deferred<'db, BTreeMap<u16, Entry>>,
+    entries: Counted,
+    /// The amounts that the payment has counted so far.
+    before: Deferred<'db, Counted>,
+    /// The totals of the current time bucket, by node.
+    sums: BTreeMap<u16, Deferred<'db, Vec<Row>>>,
 }
 
 impl<'db> Reservation<'db> {
-    /// Reserves quota for a request as of now, without waiting. A node's earlier reservation for it
-    /// moves to now and keeps the larger amount.
-    pub(super) fn begin(
-        db: &'db dyn Database,
-        id: RequestId,
-        plan: &Plan,
-        now_ms: u64,
-    ) -> Result<Self, StoreError> {
-        let version = plan.version.unwrap_or(*id.as_bytes());
+    /// Prepares the reservation of a plan as of now, without waiting.
+    pub(super) fn prepare(view: &View<'db>, plan: &Plan, now_ms: u64) -> Result<Self, StoreError> {
+        let version = plan.version.unwrap_or(*view.own.as_bytes());
         let mut counters = Vec::new();
-        let mut sums = BTreeMap::new();
         for division in &plan.divisions {
             let counter = division.meter.digest();
+            let before = view.reads.take(counted_query(&version, &counter))?.and_then(read_counted);
+
+            let mut entries = Counted::new();
+            let mut sums = BTreeMap::new();
+            let whole = (EVERYBODY, QuotaShare::of(division.asked, 1));
+            let parts = division.parts.iter().map(|(node, share)| (*node, *share));
+            for (node, share) in parts.chain([whole]) {
+                let entry = Entry::new(&division.meter, now_ms, share);
+                entries.insert(node, entry);
+                let query = TotalKey { counter, node }.sum_query(entry.at_ms)?;
+                sums.insert(node, view.reads.take(query)?);
+            }
+            counters.push(CounterChange { counter, entries, before, sums });
+        }
+        Ok(Self { db: view.db, id: view.own, is_new_request: view.is_new, version, counters })
+    }
+
+    /// Writes the rows and the totals. A node's earlier reservation for the request moves to now and
+    /// keeps the larger amount.
+    pub(super) fn write(self, now_ms: u64) -> Result<(), StoreError> {
+        let Self { db, id, is_new_request, version, counters } = self;
+        for CounterChange { counter, entries, before, mut sums } in counters {
             db.change(
                 "INSERT INTO meter (name, since_ms) VALUES (?, ?) ON CONFLICT DO NOTHING",
                 params![counter, to_sql(now_ms)?],
             )?;
 
-            let before = ask_counted(db, &version, &counter)?;
-            let whole = (EVERYBODY, QuotaShare::of(division.asked, 1));
-            let parts = division.parts.iter().map(|(node, share)| (*node, *share));
-            for (node, share) in parts.chain([whole]) {
-                let entry = Entry::new(&division.meter, now_ms, share);
+            let mut before = before.wait()?;
+            let mut after = before.clone();
+            for (node, entry) in entries {
                 let at_ms = to_sql(entry.at_ms)?;
                 let end_ms = to_sql(entry.until_ms)?;
-                let part = share.to_be_bytes();
+                let part = entry.share.to_be_bytes();
                 db.change(
                     RAISE,
                     params![id.as_bytes(), counter, node, version, at_ms, end_ms, part],
                 )?;
-
-                let total_key = TotalKey { counter, node };
-                sums.insert(total_key, total_key.ask_sum(db, entry.at_ms)?);
+                raise(&mut after, node, entry);
             }
-            let after = ask_counted(db, &version, &counter)?;
-            counters.push(CounterChange { counter, before, after });
-        }
-        Ok(Self { db, counters, sums })
-    }
+            // An earlier row of the request keeps its version, which may be another one.
+            if !is_new_request {
+                after = ask_counted(db, &version, &counter)?.wait()?;
+            }
 
-    /// Updates the totals. Only a reservation that replaces an earlier one needs further reads.
-    pub(super) fn finish(mut self) -> Result<(), StoreError> {
-        for CounterChange { counter, before, after } in self.counters {
-            let mut before = before.wait()?;
-            for (node, entry) in after.wait()? {
+            for (node, entry) in after {
                 let total_key = TotalKey { counter, node };
-                match (before.remove(&node), self.sums.remove(&total_key)) {
-                    (None, Some(sum)) => {
-                        let share = sum.wait()?.saturating_add(entry.share);
-                        total_key.set(self.db, Entry { share, ..entry })?;
-                    }
-                    (earlier, _) => total_key.replace(self.db, earlier, Some(entry))?,
+                match (before.remove(&node), sums.remove(&node)) {
+                    (None, Some(sum)) => total_key.add(db, entry, sum.wait()?)?,
+                    (earlier, _) => total_key.replace(db, earlier, Some(entry))?,
                 }
             }
         }

@@ -61,6 +61,9 @@ const LINKS: &str = "SELECT linked, is_retry, round, transaction_hash, state, in
 /// Selects the change counter, which rises with every change of a transfer.
 const LAST_CHANGE: &str = "SELECT changed FROM transfer ORDER BY changed DESC LIMIT 1";
 
+/// The most transfers that share a round trip. The attempts of each may take over a megabyte.
+const TRANSFERS_PER_READ: usize = 16;
+
 /// Whether to read the signed intents of a transfer's attempts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Intents {

@@ -11,9 +11,10 @@ use super::{RequestRow, load, save};
 use crate::{
     state::{Event, State},
     store::{
-        Case, Decided, Decision, Divided, Judge, Judgement, Reach, Record, RequestId, StoreError,
+        Case, Decided, Decision, Divided, Judge, Judgement, NewRequest, Reach, Record, RequestId,
+        StoreError,
         bookings::{Books, Plan},
-        sql::Database,
+        sql::{Database, Kind},
         steps::{
             conflicts, debit_versions, event_table,
             ledger::{self, Findings, NewDebits, View},
@@ -29,26 +30,51 @@ use crate::{
 pub(super) struct Verdict {
     pub(super) judgement: Judgement,
     findings: Findings,
-    is_new_request: bool,
+}
+
+/// The size of the largest signed intent that is rehearsed. Evaluating a larger one twice could take
+/// longer than the round trips that it saves.
+const MAX_REHEARSED_BYTES: usize = 16 << 10;
+
+/// Queues the reads that evaluating and reserving a new request will probably make. Nothing may be
+/// debited or refunded between this and the request's own reservation.
+pub(super) fn rehearse(
+    view: &View<'_>,
+    new: &NewRequest,
+    judge: &Judge,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    if view.db.kind() == Kind::Sqlite || new.signed_intent.len() > MAX_REHEARSED_BYTES {
+        return Ok(());
+    }
+
+    view.reads.is_rehearsal.set(true);
+    let Verdict { judgement, findings } = evaluate(view, judge, None, now_ms)?;
+    if let Decision::Approve(debits, _) = judgement.decision {
+        drop(NewDebits::prepare(view, &debits)?);
+        drop(Reservation::prepare(view, &findings.plan.unwrap_or_default(), now_ms)?);
+    }
+    view.reads.is_rehearsal.set(false);
+    Ok(())
 }
 
 /// Runs a judge on a request. `record` is `None` for a request that is not stored.
 pub(super) fn evaluate(
-    view: View<'_>,
+    view: &View<'_>,
     judge: &Judge,
     record: Option<&Record>,
     now_ms: u64,
 ) -> Result<Verdict, StoreError> {
-    let no_reservations = NoReservations(&view);
-    let books: &dyn Books = if view.has_reserved_attempt { &no_reservations } else { &view };
+    let no_reservations = NoReservations(view);
+    let books: &dyn Books = if view.has_reserved_attempt { &no_reservations } else { view };
     let judgement = judge(&Case {
         now_ms,
         first_seen_ms: record.map_or(now_ms, |record| record.status.created_ms),
         approvals: record.map_or(&[], |record| &record.approvals),
-        ledger: &view,
+        ledger: view,
         books,
     });
-    Ok(Verdict { judgement, is_new_request: view.is_new, findings: view.finish()? })
+    Ok(Verdict { judgement, findings: view.finish()? })
 }
 
 /// Evaluates a request, stored or not, and changes nothing.
@@ -63,7 +89,7 @@ pub(in crate::store::steps) fn weigh(
         Err(StoreError::NotFound) => None,
         Err(error) => return Err(error),
     };
-    Ok(evaluate(View::new(db, id), judge, record.as_ref(), now_ms)?.judgement)
+    Ok(evaluate(&View::new(db, id), judge, record.as_ref(), now_ms)?.judgement)
 }
 
 /// Evaluates a reserved request again, and reserves the quota shares of its new plan.
@@ -80,8 +106,8 @@ pub(in crate::store::steps) fn divide(
     }
     ownership.wait()?;
 
-    let Verdict { judgement, findings, .. } =
-        evaluate(View::new(db, id), judge, Some(&record), now_ms)?;
+    let Verdict { judgement, findings } =
+        evaluate(&View::new(db, id), judge, Some(&record), now_ms)?;
     if !matches!(judgement.decision, Decision::Approve(..)) {
         return Ok(Divided { judgement, plan: Plan::default() });
     }
@@ -91,7 +117,8 @@ pub(in crate::store::steps) fn divide(
         reservations::unreserve(db, id, None)?;
     }
     let plan = findings.plan.unwrap_or_default();
-    Reservation::begin(db, id, &plan, now_ms)?.finish()?;
+    // The reads of the evaluation may be outdated by now.
+    Reservation::prepare(&View::new(db, id), &plan, now_ms)?.write(now_ms)?;
 
     let until_ms = plan.until_ms(now_ms);
     if until_ms > record.status.booked_until_ms {
@@ -103,7 +130,7 @@ pub(in crate::store::steps) fn divide(
 
 /// Applies a verdict to an announced request. The caller saves the record if it has changed.
 pub(super) fn apply(
-    db: &dyn Database,
+    view: &View<'_>,
     row: RequestRow,
     payload: Option<&Payload>,
     verdict: Verdict,
@@ -111,11 +138,11 @@ pub(super) fn apply(
     now_ms: u64,
 ) -> Result<Decided, StoreError> {
     let RequestRow { mut record, raw_hash } = row;
-    let Verdict { judgement: Judgement { decision, token }, findings, is_new_request } = verdict;
+    let Verdict { judgement: Judgement { decision, token }, findings } = verdict;
+    let db = view.db;
 
     // The conflict keys are recorded once, whatever the decision.
-    if !findings.conflict_keys.is_empty()
-        && (is_new_request || conflicts::count(db, record.id)? == 0)
+    if !findings.conflict_keys.is_empty() && (view.is_new || conflicts::count(db, record.id)? == 0)
     {
         conflicts::record(db, record.id, &findings.conflict_keys)?;
     }
@@ -143,7 +170,7 @@ pub(super) fn apply(
         Decision::Approve(debits, conflict_keys) => {
             let plan = findings.plan.unwrap_or_default();
             let spending = Spending { debits, conflict_keys, raw_hash };
-            reserve(db, &mut record, &spending, token.as_deref(), &plan, now_ms)?;
+            reserve(view, &mut record, &spending, token.as_deref(), &plan, now_ms)?;
             if reach == Reach::Sign {
                 change_state(db, &mut record, Event::Sign, &json!({}), now_ms)?;
             }
@@ -165,18 +192,22 @@ struct Spending {
 
 /// Takes an approved request from `Announced` to `Reserved`.
 fn reserve(
-    db: &dyn Database,
+    view: &View<'_>,
     record: &mut Record,
     spending: &Spending,
     token: Option<&Approved>,
     plan: &Plan,
     now_ms: u64,
 ) -> Result<(), StoreError> {
-    // These share one round trip.
+    // These share one round trip, unless a rehearsal has saved it.
+    let db = view.db;
     let ownership = ownership::take(db, record.id)?;
-    let new_debits = NewDebits::prepare(db, record.id, &spending.debits)?;
-    let reservation = Reservation::begin(db, record.id, plan, now_ms)?;
-    ownership.wait()?;
+    let new_debits = NewDebits::prepare(view, &spending.debits)?;
+    let reservation = Reservation::prepare(view, plan, now_ms)?;
+    // No other coordinator can own a request that this transaction has inserted.
+    if !view.is_new {
+        ownership.wait()?;
+    }
 
     let detail = json!({ "approvals": record.approvals.len() });
     change_state(db, record, Event::Approve, &detail, now_ms)?;
@@ -190,7 +221,7 @@ fn reserve(
     }
     ledger::hold(db, record.id, &spending.conflict_keys, plan.version, record.expires_ms)?;
 
-    reservation.finish()?;
+    reservation.write(now_ms)?;
     record.status.booked_until_ms = plan.until_ms(now_ms);
     change_state(db, record, Event::Reserve, &json!({ "debits": spending.debits.len() }), now_ms)
 }

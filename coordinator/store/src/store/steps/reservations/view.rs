@@ -10,7 +10,7 @@ use quorate_policy::{
     quota_share::QuotaShare,
 };
 
-use super::{Entry, ask_counted};
+use super::{Entry, counted_query, read_counted};
 use crate::store::{
     RequestId, StoreError,
     bookings::{Booked, Books, EVERYBODY, Plan},
@@ -42,13 +42,17 @@ impl View<'_> {
         since_ms: u64,
     ) -> Result<Booked, StoreError> {
         let name = counter.digest();
-        let sums = self.db.ask(
+        let sums = self.reads.take(BoundQuery::new(
             "SELECT node, at_ms, until_ms, part FROM booked_sum WHERE meter = ? AND at_ms >= ?",
             params![name, to_sql(since_ms)?],
-        )?;
-        let own = ask_counted(self.db, &version.unwrap_or(*self.own.as_bytes()), &name)?;
-        let quota_holders = self.db.ask("SELECT node, full_before_ms FROM keeper", params![])?;
-        let since = self.db.ask_row("SELECT since_ms FROM meter WHERE name = ?", params![name])?;
+        ))?;
+        let own_query = counted_query(&version.unwrap_or(*self.own.as_bytes()), &name);
+        self.reads.prefetch(own_query.clone())?;
+        let holders_query = BoundQuery::new("SELECT node, full_before_ms FROM keeper", params![]);
+        self.reads.prefetch(holders_query.clone())?;
+        let since_query =
+            BoundQuery::new("SELECT since_ms FROM meter WHERE name = ?", params![name]);
+        self.reads.prefetch(since_query.clone())?;
 
         // During a counter's first window, the judge goes on to sum the ledger.
         self.prefetch_window(counter.scope(), since_ms)?;
@@ -60,7 +64,7 @@ impl View<'_> {
             buckets.entry(node).or_default().push((entry.at_ms, entry.share));
         }
 
-        for (node, own) in own.wait()? {
+        for (node, own) in read_counted(self.reads.rows(own_query)?)? {
             if own.at_ms >= since_ms
                 && let Some(buckets) = buckets.get_mut(&node)
             {
@@ -69,13 +73,17 @@ impl View<'_> {
         }
 
         let mut full_before = BTreeMap::new();
-        for mut row in quota_holders.wait()? {
+        for mut row in self.reads.rows(holders_query)? {
             full_before.insert(row.take(0)?, row.take_u64(1)?);
         }
         Ok(Booked {
             steps: buckets,
             full_before,
-            complete_since: since.wait()?.map(|mut row| row.take_u64(0)).transpose()?,
+            complete_since: self
+                .reads
+                .row(since_query)?
+                .map(|mut row| row.take_u64(0))
+                .transpose()?,
         })
     }
 
@@ -146,6 +154,10 @@ impl Books for View<'_> {
 
     fn unreserved(&self, counter: &LimitCounter, since_ms: u64) -> QuotaShare {
         self.or_on_error(self.read_unreserved(counter, since_ms), QuotaShare::ZERO)
+    }
+
+    fn is_rehearsal(&self) -> bool {
+        self.reads.is_rehearsal.get()
     }
 
     fn report_conflict_keys(&self, keys: &[[u8; 32]]) {

@@ -4,17 +4,19 @@
 //! that it pays. A *retry* asks for a new *round*: a set of attempts that share a *conflict key*,
 //! such as a nonce.
 
-use quorate_policy::payload::Payload;
+use quorate_policy::{intent::SignedIntent, payload::Payload};
 use quorate_proto::v1;
 
 use super::{
-    Database, Record, RequestId, StoreError, TransferBatch, apply, encode_progress, params, related,
+    Database, LAST_CHANGE, Record, RequestId, StoreError, TransferBatch, UNREADABLE, apply,
+    encode_progress, params, related,
 };
 pub(in crate::store::steps) use crate::transfer_machine::admission::refusal;
 use crate::{
     ids::TransferId,
+    store::versions::SignatureStatus,
     transfer_machine::{
-        TransferEvent,
+        Closing, LinkedRequest, TransferEvent, TransferRecord,
         admission::{self, NewLink},
     },
 };
@@ -33,7 +35,11 @@ pub(in crate::store::steps) fn ask_linked<'db>(
     payload: Option<&Payload>,
 ) -> Result<TransferBatch<'db>, StoreError> {
     let ids = match payload {
-        None | Some(Payload::Transfer(_)) => Vec::new(),
+        None => Vec::new(),
+        Some(Payload::Transfer(_)) => {
+            db.prefetch_last_row(LAST_CHANGE)?;
+            Vec::new()
+        }
         Some(payload) => related(id, payload),
     };
     TransferBatch::ask(db, &ids)
@@ -80,15 +86,18 @@ pub(super) fn link(
 }
 
 /// Adds the rows of a new transfer, attempt or retry. An attempt fixes its rounds' conflict keys.
+/// Returns the transfers that it has written, for [`on_decided`].
 pub(in crate::store::steps) fn insert(
     db: &dyn Database,
     mut linked: TransferBatch<'_>,
     record: &Record,
     payload: &Payload,
     amount_text: &str,
-) -> Result<(), StoreError> {
+) -> Result<Vec<TransferRecord>, StoreError> {
+    let now_ms = record.status.created_ms;
+    let mut written = Vec::new();
     match payload {
-        Payload::Transfer(_) => {
+        Payload::Transfer(payment) => {
             let (state, progress) = admission::initial(record, amount_text);
             // The other columns come from its request. The change counter is set by the first
             // event.
@@ -97,6 +106,18 @@ pub(in crate::store::steps) fn insert(
                  SELECT id, rowid, wallet, ?, created_ms, created_ms, 1, ? FROM request WHERE id = ?",
                 params![state.as_str(), encode_progress(&progress), record.id.as_bytes()],
             )?;
+            written.push(TransferRecord {
+                request: record.clone(),
+                state,
+                signed: SignedIntent::decode(&record.status.signed_intent).or(Err(UNREADABLE))?,
+                payment: payment.clone(),
+                updated_ms: now_ms,
+                closes_ms: None,
+                progress,
+                closing: Closing::default(),
+                attempts: Vec::new(),
+                retries: Vec::new(),
+            });
         }
         Payload::Retry(retry) => {
             link(db, TransferId::of(&retry.transfer), record.id, LinkKind::Retry, retry.round)?;
@@ -105,11 +126,41 @@ pub(in crate::store::steps) fn insert(
             for claim in &attempt.claims {
                 let id = TransferId::of(&claim.transfer);
                 let transfer = linked.take(id)?.ok_or(StoreError::NotFound)?;
-                let now_ms = record.status.created_ms;
-                apply(db, transfer, TransferEvent::AttemptAdmitted(claim), now_ms)?;
+                written.extend(apply(db, transfer, TransferEvent::AttemptAdmitted(claim), now_ms)?);
                 link(db, id, record.id, LinkKind::Attempt, claim.round())?;
             }
         }
+    }
+    Ok(written)
+}
+
+/// Updates the transfers of [`insert`] once their new request is decided and saved. Reading them
+/// again would take a round trip.
+pub(in crate::store::steps) fn on_decided(
+    db: &dyn Database,
+    written: Vec<TransferRecord>,
+    record: &Record,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    for mut transfer in written {
+        if transfer.request.id == record.id {
+            transfer.request = record.clone();
+        } else {
+            // An attempt is stored only if it is debited, and only in the current round.
+            let signature = SignatureStatus::of(record.state, true);
+            transfer.attempts.push(LinkedRequest {
+                id: record.id,
+                round: transfer.round(),
+                state: record.state,
+                initiator: record.initiator.clone(),
+                may_be_signed: signature >= SignatureStatus::PossiblySigned,
+                transaction_hash: None,
+                intent_bytes: record.status.signed_intent.len(),
+                status: record.status.clone(),
+                signed_retry: None,
+            });
+        }
+        apply(db, transfer, TransferEvent::RequestChanged, now_ms)?;
     }
     Ok(())
 }

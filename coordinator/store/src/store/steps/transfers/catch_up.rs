@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use quorate_policy::{intent::SignedIntent, payload::Payload};
 use quorate_proto::v1::CopyCursor;
 
-use super::{Database, StoreError, exists, params};
+use super::{Database, StoreError, params};
 use crate::ids::{TransferId, request_id_of};
 
 /// An archived transfer still has this row.
@@ -24,28 +24,34 @@ pub(in crate::store) fn missing_transfers(
     db: &dyn Database,
     listed: &[SignedIntent],
 ) -> Result<Vec<SignedIntent>, StoreError> {
-    let mut transfers = BTreeMap::new();
+    // All lookups share one round trip.
+    let mut lookups = Vec::new();
     for signed in listed {
         let request_id = request_id_of(signed);
         match Payload::decode(&signed.intent().raw_tx) {
             Ok(Some(Payload::Transfer(_))) => {
-                let is_stored = exists(db, HAS_REQUEST, params![request_id.as_bytes()])?;
-                if !is_stored {
-                    transfers.insert(TransferId::from_request(request_id), signed.clone());
-                }
+                let row = db.ask_row(HAS_REQUEST, params![request_id.as_bytes()])?;
+                lookups.push((signed.clone(), row));
             }
             Ok(Some(Payload::Attempt(attempt))) => {
                 for claim in attempt.claims {
                     let id = TransferId::of(&claim.transfer);
-                    if !exists(db, HAS_ATTEMPT, params![id.as_bytes(), request_id.as_bytes()])? {
-                        transfers.insert(id, claim.transfer);
-                    }
+                    let row =
+                        db.ask_row(HAS_ATTEMPT, params![id.as_bytes(), request_id.as_bytes()])?;
+                    lookups.push((claim.transfer, row));
                 }
             }
             Ok(Some(Payload::Retry(_)) | None) | Err(_) => {}
         }
     }
-    Ok(transfers.into_values().collect())
+
+    let mut missing = BTreeMap::new();
+    for (transfer, row) in lookups {
+        if row.wait()?.is_none() {
+            missing.insert(TransferId::of(&transfer), transfer);
+        }
+    }
+    Ok(missing.into_values().collect())
 }
 
 /// Returns the name of the row of `meta` that holds one field of a node's cursor.

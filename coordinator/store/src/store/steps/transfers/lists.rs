@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message as _;
 
 use super::{
-    Database, Intents, RequestId, Row, StoreError, UNREADABLE, ask, change_counter,
-    decode_progress, encode_progress, find, load, params, requests,
+    Database, Intents, RequestId, Row, StoreError, TRANSFERS_PER_READ, UNREADABLE, ask,
+    change_counter, decode_progress, encode_progress, find, load, params, requests,
 };
 use crate::{
     ids::IdempotencyKey,
@@ -74,7 +74,14 @@ pub(in crate::store) fn among(
     db: &dyn Database,
     ids: &[RequestId],
 ) -> Result<Vec<TransferRecord>, StoreError> {
-    ids.iter().filter_map(|id| find(db, *id).transpose()).collect()
+    let mut transfers = Vec::new();
+    for ids in ids.chunks(TRANSFERS_PER_READ) {
+        let asked = ids.iter().map(|id| ask(db, *id, Intents::Omit));
+        for transfer in asked.collect::<Result<Vec<_>, _>>()? {
+            transfers.extend(transfer.wait()?);
+        }
+    }
+    Ok(transfers)
 }
 
 /// Returns one page of transfers, newest first.
@@ -211,7 +218,7 @@ pub(in crate::store) fn poll(
 /// Reads the transfers of rows with id, cursor and wallet, until the page is full.
 fn page(
     db: &dyn Database,
-    rows: Vec<Row>,
+    mut rows: Vec<Row>,
     kind: PageKind<'_>,
     bounds: PageBounds,
 ) -> Result<TransferPage, StoreError> {
@@ -219,34 +226,42 @@ fn page(
     let mut remaining_bytes = bounds.bytes;
     let mut last_cursor = None;
 
-    for (count, mut row) in (0..).zip(rows) {
-        let id = row.take(0)?;
-        let cursor = row.take_u64(1)?;
-        let wallet: String = row.take(2)?;
-        if count >= bounds.limit {
-            page.next = last_cursor;
-            break;
+    let limit = usize::try_from(bounds.limit).unwrap_or(usize::MAX);
+    let has_more = rows.len() > limit;
+    rows.truncate(limit);
+
+    for rows in rows.chunks_mut(TRANSFERS_PER_READ) {
+        let mut asked = Vec::new();
+        for row in rows {
+            let id = row.take(0)?;
+            let wallet: String = row.take(2)?;
+            let transfer = match kind {
+                PageKind::List => Some(ask(db, id, Intents::Omit)?),
+                PageKind::Poll(wallets) if wallets.contains(&wallet) => {
+                    Some(ask(db, id, Intents::Include)?)
+                }
+                PageKind::Poll(_) => None,
+            };
+            asked.push((row.take_u64(1)?, transfer));
         }
 
-        let intents = match kind {
-            PageKind::List => Intents::Omit,
-            PageKind::Poll(wallets) if wallets.contains(&wallet) => Intents::Include,
-            PageKind::Poll(_) => {
-                last_cursor = Some(cursor);
-                continue;
+        for (cursor, transfer) in asked {
+            if let Some(transfer) = transfer {
+                // The first transfer is included whatever its size, or paging would never pass it.
+                let transfer = transfer.wait()?.ok_or(UNREADABLE)?;
+                let size = status_size(&transfer);
+                if size > remaining_bytes && !page.transfers.is_empty() {
+                    return Ok(TransferPage { next: last_cursor, ..page });
+                }
+                remaining_bytes = remaining_bytes.saturating_sub(size);
+                page.transfers.push(transfer);
             }
-        };
-
-        // The first transfer is included whatever its size, or paging would never pass it.
-        let transfer = ask(db, id, intents)?.wait()?.ok_or(UNREADABLE)?;
-        let size = status_size(&transfer);
-        if size > remaining_bytes && !page.transfers.is_empty() {
-            page.next = last_cursor;
-            break;
+            last_cursor = Some(cursor);
         }
-        remaining_bytes = remaining_bytes.saturating_sub(size);
-        page.transfers.push(transfer);
-        last_cursor = Some(cursor);
+    }
+
+    if has_more {
+        page.next = last_cursor;
     }
     Ok(page)
 }

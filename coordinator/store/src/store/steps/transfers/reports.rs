@@ -9,7 +9,10 @@ use prost::bytes::Bytes;
 use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_proto::{convert::protocol, v1};
 
-use super::{Database, StoreError, TransferBatch, apply, balances, exists, params, quotes, to_sql};
+use super::{
+    Database, StoreError, TRANSFERS_PER_READ, TransferBatch, apply, balances, exists, params,
+    quotes, to_sql,
+};
 use crate::{
     ids::TransferId,
     transfer_machine::{NewReport, TransferEvent},
@@ -17,9 +20,6 @@ use crate::{
 
 /// Time by which a renewed lease outlasts the need, so that not every poll writes, in milliseconds.
 const LEASE_MARGIN_MS: u64 = 5_000;
-
-/// Maximum number of transfers in memory at once. The attempts of each may take over a megabyte.
-const TRANSFERS_PER_READ: usize = 16;
 
 /// Stores a report, and returns the ids of the transfers whose entry was ignored.
 pub(in crate::store) fn store(
