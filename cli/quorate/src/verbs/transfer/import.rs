@@ -40,8 +40,10 @@ use crate::{
 
 /// The size limit of a payout file.
 const PAYOUT_FILE: u64 = 16 << 20;
-/// The number of concurrent calls.
-const CONCURRENCY: usize = 8;
+/// The number of rows that are looked up or sent at once. Each of those calls waits for the nodes.
+const CONCURRENT_CALLS: usize = 64;
+/// The number of transfers that are watched at once. The coordinator reads each at every change.
+const CONCURRENT_WATCHES: usize = 8;
 /// The pause before a call is repeated after a temporary error.
 const PAUSE: Duration = Duration::from_millis(250);
 /// The time for which a call is repeated while the coordinator is busy. A large file keeps the
@@ -81,7 +83,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     let bar = |text| Progress::bar(context.output, length, text);
     let if_unpaid = if args.resend_unpaid { IfUnpaid::Resend } else { IfUnpaid::Keep };
     let find = |row| find_transfer(client.clone(), row, if_unpaid);
-    for_each_row(&mut rows, bar("checking"), find).await?;
+    for_each_row(&mut rows, CONCURRENT_CALLS, bar("checking"), find).await?;
     refuse_conflicts(&rows)?;
     if !args.allow_repeats && rows.iter().any(PayoutRow::is_unsent) {
         let mut query = TransferQuery::default();
@@ -117,14 +119,14 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         // An unusable results file must stop the payout before it starts.
         save(&rows)?;
         let submit = |row| submit(client.clone(), Arc::clone(&key), row);
-        outcome = for_each_row(&mut rows, bar("sending"), submit).await;
+        outcome = for_each_row(&mut rows, CONCURRENT_CALLS, bar("sending"), submit).await;
     }
     if outcome.is_ok() && args.options.wait > 0 {
         save(&rows)?;
         let started = Instant::now();
         let patience = Duration::from_secs(args.options.wait);
         let wait = |row| wait(client.clone(), row, args.options.until, started, patience);
-        outcome = for_each_row(&mut rows, bar("waiting"), wait).await;
+        outcome = for_each_row(&mut rows, CONCURRENT_WATCHES, bar("waiting"), wait).await;
     }
 
     save(&rows)?;
@@ -161,6 +163,7 @@ async fn check_recipients(
 /// Replaces each row by the result of `work`. After the first error no further row is started.
 async fn for_each_row<F>(
     rows: &mut [PayoutRow],
+    concurrency: usize,
     progress: Progress,
     work: impl Fn(PayoutRow) -> F,
 ) -> Result<(), Fail>
@@ -172,7 +175,7 @@ where
     let mut outcome = Ok(());
     loop {
         while outcome.is_ok()
-            && running.len() < CONCURRENCY
+            && running.len() < concurrency
             && let Some(index) = indices.next()
             && let Some(row) = rows.get(index)
         {
