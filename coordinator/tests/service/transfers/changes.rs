@@ -95,7 +95,7 @@ async fn evaluations(metrics: SocketAddr) -> u64 {
         let name = "quorate_request_evaluations_total";
         let line = text.lines().find(|line| line.starts_with(name)).expect("a metric");
         let (_, value) = line.rsplit_once(' ').expect("a value");
-        let count = value.parse().expect("a number");
+        let count = value.trim_end_matches(".0").parse().expect(line);
         if previous.replace(count) == Some(count) {
             return count;
         }
@@ -111,8 +111,8 @@ impl Client<'_> {
     }
 
     /// Submits a record. Scripted nodes refuse it, but it stays in force at the coordinator.
-    async fn submit_record(&self, record: &AddressRecord) {
-        let request = signed(record.render(), record.consent(common("alice")));
+    async fn submit_record(&self, record: &AddressRecord, signer: &str) {
+        let request = signed(record.render(), record.consent(common(signer)));
         drop(AddressBookClient::new(self.channel.clone()).submit_address_record(request).await);
     }
 
@@ -124,7 +124,7 @@ impl Client<'_> {
             restores: BTreeSet::new(),
             entries: vec![entry.expect("an entry")],
         });
-        self.submit_record(&addition).await;
+        self.submit_record(&addition, "alice").await;
         RecordId::of_text(&addition.render())
     }
 
@@ -174,7 +174,7 @@ async fn an_address_record_has_only_the_transfers_with_its_addresses_evaluated()
 
     let additions = [addition].into();
     let removal = Removal { header: header(&text), additions, recipients: BTreeSet::new() };
-    client.submit_record(&AddressRecord::Removal(removal)).await;
+    client.submit_record(&AddressRecord::Removal(removal), "erin").await;
     assert_eq!(evaluations(metrics).await - before, 3);
 
     client.block(payee("blocked")).await;
