@@ -76,6 +76,14 @@ def sign(key_file: Path, digest: bytes) -> bytes:
         return run("openssl", "pkeyutl", "-sign", "-rawin", "-keyform", "DER", "-inkey", key, "-in", message)
 
 
+def token_headers(cluster_id: str, name: str, key_file: Path, target: str) -> dict[str, str]:
+    """Returns the headers that authorise one GET of the HTTP API."""
+    expires, body = int(time.time() * 1000) + 60_000, hashlib.sha256().digest()
+    fields = cluster_id.encode(), name.encode(), expires.to_bytes(8), b"GET", target.encode(), body
+    signature = sign(key_file, tagged_hash("http-token", *fields))
+    return {"authorization": f"Quorate {name}.{expires}.{body.hex()}.{signature.hex()}"}
+
+
 def protobuf_field(number: int, content: bytes) -> bytes:
     head, length = [number << 3 | 2], len(content)
     while length >= 0x80:
@@ -156,10 +164,8 @@ class Demo:
         return run(self.quorate, *arguments, "--cluster", self.connection["cluster"])
 
     def get(self, target: str) -> bytes:
-        name, expires, body = self.connection["initiator"], int(time.time() * 1000) + 60_000, hashlib.sha256().digest()
-        fields = self.connection["cluster_id"].encode(), name.encode(), expires.to_bytes(8), b"GET", target.encode(), body
-        signature = sign(Path(self.connection["initiator_key"]), tagged_hash("http-token", *fields))
-        headers = {"authorization": f"Quorate {name}.{expires}.{body.hex()}.{signature.hex()}"}
+        name, key_file = self.connection["initiator"], Path(self.connection["initiator_key"])
+        headers = token_headers(self.connection["cluster_id"], name, key_file, target)
         with urllib.request.urlopen(urllib.request.Request(self.connection["http"] + target, headers=headers)) as response:
             return bytes(response.read())
 
