@@ -1,60 +1,21 @@
 #!/usr/bin/env python3
 """Times occasional ECDSA signatures of a committee whose packets are delayed, so that TCP's slow start counts.
 
-Requires Linux and iproute2. Run it as root in a network namespace of its own: `unshare --net committee_packets.py PROGRAM`.
+Requires Linux, iproute2 and root.
 """
 
 import argparse
-import fcntl
-import os
-import select
-import socket
 import statistics
-import struct
-import sys
 import tempfile
 import time
-from collections import deque
 from pathlib import Path
-from threading import Thread
 
-import machine
+import packets
 from committee_hosts import PATIENT_SCALE, ROUND_TRIP_MS, Committee
+from packets import LOCAL, REMOTE
 
-DEVICE = "delay0"
-LOCAL = "192.0.2.1"
-REMOTE = "192.0.2.2"
-# From linux/if_tun.h: TUNSETIFF, and IFF_TUN with IFF_NO_PI.
-SET_INTERFACE = 0x400454CA
-BARE_IP_PACKETS = 0x1001
 PAUSE_SECONDS = 2
 SIGNATURES = 9
-
-
-def reflect(device: int) -> None:
-    """Returns each IPv4 packet after half a round trip, with its addresses swapped, which keeps its checksums."""
-    queue: deque[tuple[float, bytes]] = deque()
-    while True:
-        wait = max(0, queue[0][0] - time.monotonic()) if queue else None
-        if select.select([device], [], [], wait)[0]:
-            packet = os.read(device, 2048)
-            if packet[0] >> 4 == 4:
-                swapped = packet[:12] + packet[16:20] + packet[12:16] + packet[20:]
-                queue.append((time.monotonic() + ROUND_TRIP_MS / 2000, swapped))
-        while queue and queue[0][0] <= time.monotonic():
-            os.write(device, queue.popleft()[1])
-
-
-def start_delay(congestion_control: str) -> None:
-    if [name for _, name in socket.if_nameindex() if name.startswith(("en", "eth", "wl"))]:
-        sys.exit("this would change the host's network settings; run it with `unshare --net`")
-    device = os.open("/dev/net/tun", os.O_RDWR)
-    fcntl.ioctl(device, SET_INTERFACE, struct.pack("16sH", DEVICE.encode(), BARE_IP_PACKETS))
-    machine.output("ip", "link", "set", "lo", "up")
-    machine.output("ip", "address", "add", f"{LOCAL}/32", "dev", DEVICE)
-    machine.output("ip", "link", "set", DEVICE, "up", "txqueuelen", "10000")
-    machine.output("ip", "route", "add", REMOTE, "dev", DEVICE, "congctl", congestion_control)
-    Thread(target=reflect, args=[device], daemon=True).start()
 
 
 class DelayedCommittee(Committee):
@@ -82,10 +43,11 @@ def main() -> None:
     parser.add_argument("--congestion-control", default="cubic", help="default: cubic, as in Linux")
     options = parser.parse_args()
 
-    start_delay(options.congestion_control)
-    for setting in ("1", "0"):
-        Path("/proc/sys/net/ipv4/tcp_slow_start_after_idle").write_text(setting)
-        print(f"tcp_slow_start_after_idle = {setting}: {median_ms(options.program.resolve()):.0f} ms", flush=True)
+    with packets.delayed(ROUND_TRIP_MS, options.congestion_control):
+        for setting in ("1", "0"):
+            # The setting is the namespace's own.
+            Path("/proc/sys/net/ipv4/tcp_slow_start_after_idle").write_text(setting)
+            print(f"tcp_slow_start_after_idle = {setting}: {median_ms(options.program.resolve()):.0f} ms", flush=True)
 
 
 if __name__ == "__main__":

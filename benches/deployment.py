@@ -2,7 +2,8 @@
 """Compares builds in turn: their waits for a PostgreSQL that is 1 ms away, their rates, and their memory on SQLite.
 
 Prints a Markdown table of medians, with ratios to the last build. Requires Linux, PostgreSQL 15 or later, and anvil
-(on the PATH, or in $QUORATE_ANVIL). `report.py deployment` measures one build for the benchmarks page.
+(on the PATH, or in $QUORATE_ANVIL). As root, it delays the nodes' packets, and otherwise their streams.
+`report.py deployment` measures one build for the benchmarks page.
 """
 
 import argparse
@@ -20,10 +21,11 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import machine
+import packets
 from charts import number
 from proxy import DelayingProxy, added_ms, delay_for
 from service import SCHEMES
-from trial import INITIATOR, NODES, TrialCluster
+from trial import INITIATOR, NODES, TrialCluster, signer
 from watcher import call
 
 DATABASE_MS = 1
@@ -41,8 +43,16 @@ RECIPIENTS = {
     "ed25519": "7tj9biW3KRJ7EEWmVUGigHiouCTXhV2dzcyvwma7Cyu7",
     "ecdsa": "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed",
 }
-DRAFT = "--draft policy.toml --person alice --credential key --signing-key people/alice.key"
+DRAFT = f"--draft policy.toml {signer('alice')}"
 RELAYER_CONFIG = "clients/relayer/relayer.toml"
+BUDGET = """
+[[budget]]
+id = "daily"
+match = { wallet = ["relayed"] }
+max = "1000 ETH"
+window = "24h"
+above = { require = [{ group = "treasury", min = 2 }] }
+"""
 
 # The metrics of one run, by name.
 Sample = dict[str, float]
@@ -68,7 +78,7 @@ FULL = Load(
     in_flight=64,
     seconds=6,
     sequential=20,
-    transfers=100,
+    transfers=500,
     on_sqlite=1500,
     # A multiple of each window, so that the last block is full too.
     in_blocks=768,
@@ -81,32 +91,59 @@ SMOKE = Load(
 )
 
 
-class Deployment(TrialCluster):
-    """A cluster on SQLite, or with a distant PostgreSQL and a relayer. Clients are beside the coordinator."""
+class Distance:
+    """Puts the nodes `NODES_MS` away. Create it before anything that listens on a port."""
 
-    def __init__(self, program: str, cleanup: ExitStack, has_postgres: bool, nodes_ms: int = 0) -> None:
+    def __init__(self, cleanup: ExitStack) -> None:
+        self.cleanup = cleanup
+        try:
+            cleanup.enter_context(packets.delayed(NODES_MS))
+            self.delays = "packets"
+        except OSError as error:
+            print(f"cannot delay packets, so streams are delayed: {error}", file=sys.stderr)
+            self.delays = "streams"
+
+    def address_of(self, port: int) -> str:
+        if self.delays == "packets":
+            return f"{packets.REMOTE}:{port}"
+        proxy = self.cleanup.enter_context(closing(DelayingProxy(port, delay_for(NODES_MS))))
+        return f"127.0.0.1:{proxy.port}"
+
+
+class Deployment(TrialCluster):
+    """A cluster on SQLite, or with a distant PostgreSQL, a relayer and a watcher. Clients are beside the coordinator."""
+
+    def __init__(
+        self, program: str, cleanup: ExitStack, load: Load, has_postgres: bool, distance: Distance | None = None
+    ) -> None:
         self.database = start_database(cleanup) if has_postgres else None
         url = self.database and f"postgres://quorate@127.0.0.1:{self.database.port}/quorate?sslmode=disable"
         super().__init__(program, cleanup, f"--postgres {url}" if url else "")
         self.anvil_port = machine.free_port()
         self.anvil_url = f"http://127.0.0.1:{self.anvil_port}"
         self.edit("coordinator/coordinator.toml", r"\Z", "\n[limits]\nrequests_per_second = 100000\nburst = 100000\n")
-        if nodes_ms:
-            self.delay_nodes(nodes_ms)
+        if distance:
+            self.delay_nodes(distance)
         self.start()
 
         for name, (scheme, chain, coin) in WALLETS.items():
             key = self.run(f"key create {name} --scheme {scheme}")["key_id"]
-            rules = f"--any-recipient --initiator backend --daily-limit '5000 {coin}' --approve-above '5 {coin}'"
+            recipients = "--list-delay 0s" if name == "relayed" else "--any-recipient"
+            rules = f"{recipients} --initiator backend --daily-limit '5000 {coin}' --approve-above '5 {coin}'"
             self.run(f"wallet add {name} --from-key {key} --chain {chain} {rules} {DRAFT}")
         if has_postgres:
-            self.add_relayer()
+            self.add_chain_services()
+        self.make_strict()
         self.activate_policy()
 
         # The first payments prepare statements and fetch nonces.
         for scheme in SCHEMES:
             self.pay(scheme, requests=4)
         if has_postgres:
+            self.recipients = [f"0x{os.urandom(20).hex()}" for _ in range(max(load.transfers, load.in_blocks))]
+            self.list_recipients()
+            self.spawn(self.program, "watcher run --config clients/watcher/watcher.toml")
+            self.wait_for_start("the watcher", self.booked_rows)
             self.spawn(self.program, f"relayer run --config {RELAYER_CONFIG}")
             self.transfer(1)
 
@@ -117,23 +154,45 @@ class Deployment(TrialCluster):
             raise RuntimeError(f"{name} lacks {pattern}; adapt this script to the build's configuration")
         file.write_text(text)
 
-    def delay_nodes(self, round_trip_ms: int) -> None:
-        proxy = self.cleanup.enter_context(closing(DelayingProxy(self.port, delay_for(round_trip_ms))))
+    def delay_nodes(self, distance: Distance) -> None:
+        if distance.delays == "packets":
+            # Delayed packets arrive at another address of the benchmark's own namespace.
+            self.edit("coordinator/coordinator.toml", f'listen = "127.0.0.1:{self.port}"', f'listen = "0.0.0.0:{self.port}"')
         (self.folder / "distant.toml").write_text((self.folder / "cluster.toml").read_text())
-        self.edit("distant.toml", f':{self.port}"', f':{proxy.port}"')
+        self.edit("distant.toml", f"127.0.0.1:{self.port}", distance.address_of(self.port))
         for node in NODES:
             self.edit(f"{node}/node.toml", r'"[./]*cluster\.toml"', '"../distant.toml"')
 
-    def add_relayer(self) -> None:
+    def add_chain_services(self) -> None:
         mining = "--slots-in-an-epoch 1 --block-time 1 --mixed-mining"
         self.spawn(machine.ANVIL, f"--port {self.anvil_port} --quiet {mining}")
         self.wait_for_start("anvil", lambda: call(self.anvil_url, "eth_chainId"))
         address = self.run(f"key address relayed --chain {EVM_CHAIN}")["addresses"][0]["address"]
         call(self.anvil_url, "anvil_setBalance", address, hex(10**21))
 
-        self.run(f"relayer init --role relayer --ca . --endpoint {EVM_CHAIN}={self.anvil_url}")
-        self.edit(RELAYER_CONFIG, f'id = "{EVM_CHAIN}"', r'\g<0>\npoll_interval = "200ms"')
-        self.run(f"relayer add clients/relayer/policy-fragment.toml --wallet relayed {DRAFT}")
+        for role in ["relayer", "watcher"]:
+            self.run(f"relayer init --role {role} --ca . --endpoint {EVM_CHAIN}={self.anvil_url}")
+            self.edit(f"clients/{role}/{role}.toml", f'id = "{EVM_CHAIN}"', r'\g<0>\npoll_interval = "200ms"')
+            wallets = "--wallet relayed" if role == "relayer" else ""
+            self.run(f"relayer add clients/{role}/policy-fragment.toml {wallets} {DRAFT}")
+        self.edit("policy.toml", r"\Z", BUDGET)
+
+    def make_strict(self) -> None:
+        """Gives transfers the acknowledgements of a real cluster. Before schema 4, each rule chose them."""
+        if "\nschema = 4\n" in (self.folder / "policy.toml").read_text():
+            self.edit("policy.toml", 'acknowledgements = "majority"', 'acknowledgements = "strict"')
+        else:
+            self.edit("policy.toml", r"(?m)^schema = \d$", "schema = 3")
+            self.edit("policy.toml", r'(?m)^match = \{ wallet = \[?"relayed".* kind = .*$', r'\g<0>\nacknowledgements = "strict"')
+
+    def list_recipients(self) -> None:
+        rows = (f"{address},payee-{index}\n" for index, address in enumerate(self.recipients))
+        (self.folder / "addresses.csv").write_text("address,label\n" + "".join(rows))
+        command = self.run(f"address import addresses.csv {signer('alice')} --yes")["next"]
+        self.run(f"{command.removeprefix('quorate ')} {signer('bob')} --yes")
+
+    def booked_rows(self) -> int:
+        return int(self.run("books status")["rows"])
 
     def waits(self) -> int:
         return self.database.waits() if self.database else 0
@@ -155,7 +214,7 @@ class Deployment(TrialCluster):
         }
 
     def write_payout(self, count: int) -> None:
-        rows = (f"{RECIPIENTS['ecdsa']},0.000001,{os.urandom(8).hex()}\n" for _ in range(count))
+        rows = (f"{address},0.000001,{os.urandom(8).hex()}\n" for address in self.recipients[:count])
         (self.folder / "payout.csv").write_text("recipient,amount,reference\n" + "".join(rows))
 
     def import_payout(self, until: str) -> float:
@@ -166,11 +225,13 @@ class Deployment(TrialCluster):
         return time.monotonic() - started
 
     def transfer(self, count: int) -> Sample:
-        """Pays a payout file. The time ends when all transfers are mined, and the waits when all are final."""
+        """Pays a payout file. The time ends when all transfers are mined, and the waits when all are in the books."""
         self.write_payout(count)
         before = self.waits()
+        rows = self.booked_rows() + count
         seconds = self.import_payout("included")
         self.import_payout("final")
+        self.wait_for_start("the booking of the transfers", lambda: self.booked_rows() >= rows)
         return {"per second": count / seconds, "ms": seconds * 1000, "waits": (self.waits() - before) / count}
 
     def address_rate(self, count: int, block_seconds: int, window: int) -> float:
@@ -213,9 +274,10 @@ def medians_in_turns(cases: dict[str, Callable[[], Sample]], runs: int, pause: f
 def measure(program: str, is_smoke: bool) -> dict[str, Any]:
     """Measures the benchmarks page's section."""
     load = SMOKE if is_smoke else FULL
-    added = {"database": added_ms(delay_for(DATABASE_MS)), "nodes": added_ms(delay_for(NODES_MS))}
+    added = added_ms(delay_for(DATABASE_MS))
     with ExitStack() as cleanup:
-        cluster = Deployment(program, cleanup, has_postgres=True, nodes_ms=NODES_MS)
+        distance = Distance(cleanup)
+        cluster = Deployment(program, cleanup, load, has_postgres=True, distance=distance)
         cases: dict[str, Callable[[], Sample]] = {}
         for scheme in SCHEMES:
             cases[f"{scheme} idle"] = partial(cluster.pay, scheme, requests=1)
@@ -225,7 +287,7 @@ def measure(program: str, is_smoke: bool) -> dict[str, Any]:
         cases["transfer busy"] = partial(cluster.transfer, load.transfers)
         medians = medians_in_turns(cases, load.runs, PAUSE_SECONDS)
         rates = {window: cluster.address_rate(load.in_blocks, load.block_seconds, window) for window in load.windows}
-    return {"load": vars(load), "added_ms": added, "cases": medians, "address_rates": rates}
+    return {"load": vars(load), "added_ms": added, "delays": distance.delays, "cases": medians, "address_rates": rates}
 
 
 def compare(builds: dict[str, str], load: Load) -> None:
@@ -243,14 +305,17 @@ def compare(builds: dict[str, str], load: Load) -> None:
     busy = f"{load.in_flight} Solana payments in flight"
 
     with ExitStack() as cleanup:
-        clusters = {name: Deployment(program, cleanup, has_postgres=True) for name, program in builds.items()}
+        clusters = {name: Deployment(program, cleanup, load, has_postgres=True) for name, program in builds.items()}
         metrics = ["waits", "per second"]
         print_rows("PostgreSQL, one Solana payment", pay_alone, load.runs, metrics)
         print_rows(f"PostgreSQL, {busy}", partial(pay, seconds=load.seconds), load.runs, metrics)
         print_rows("PostgreSQL, relayed transfers", partial(Deployment.transfer, count=load.transfers), 1, metrics)
 
     with ExitStack() as cleanup:
-        clusters = {name: Deployment(program, cleanup, True, NODES_MS) for name, program in builds.items()}
+        distance = Distance(cleanup)
+        clusters = {name: Deployment(program, cleanup, load, True, distance) for name, program in builds.items()}
+        relay = partial(Deployment.transfer, count=load.transfers)
+        print_rows(f"Nodes {NODES_MS} ms away, relayed transfers", relay, load.runs, ["per second", "waits"])
         for scheme, label in SCHEMES.items():
             pay_with = partial(Deployment.pay, scheme=scheme, seconds=load.seconds)
             title = f"Nodes {NODES_MS} ms away, {label}"
@@ -259,7 +324,7 @@ def compare(builds: dict[str, str], load: Load) -> None:
             print_rows(f"{title}, {load.in_flight} in flight", under_load, load.runs, ["per second"])
 
     with ExitStack() as cleanup:
-        clusters = {name: Deployment(program, cleanup, has_postgres=False) for name, program in builds.items()}
+        clusters = {name: Deployment(program, cleanup, load, has_postgres=False) for name, program in builds.items()}
         metrics = ["per second", "coordinator's peak MiB", "all services' peak MiB"]
         # Small differences need more runs, and memory needs equal numbers of payments.
         print_rows(f"SQLite, {busy}", partial(pay, requests=load.on_sqlite), 3 * load.runs, metrics)

@@ -17,6 +17,11 @@ INITIATOR = "--initiator backend --initiator-key client/initiator.key"
 START_SECONDS = 60
 
 
+def signer(person: str) -> str:
+    """Returns the options with which a person of a trial cluster signs."""
+    return f"--person {person} --credential key --signing-key people/{person}.key"
+
+
 def run(program: str, arguments: str, folder: Path | None = None) -> Any:
     """Runs a subcommand, and returns its JSON output."""
     command = [program, *shlex.split(arguments), "--json", "--quiet"]
@@ -64,6 +69,5 @@ class TrialCluster:
 
     def activate_policy(self) -> None:
         for person in ["alice", "bob"]:
-            signer = f"--person {person} --credential key --signing-key people/{person}.key"
-            self.run(f"policy sign policy.toml {signer} --out {person} --yes")
+            self.run(f"policy sign policy.toml {signer(person)} --out {person} --yes")
         self.run("policy activate policy.toml --statement alice --statement bob")
