@@ -64,6 +64,9 @@ pub(super) fn shares(
             let Some(left) = budget.checked_sub(text.len()) else { break };
             budget = left;
             *proof = text;
+            if proofs.iter().all(|proof| !proof.is_empty()) {
+                break;
+            }
         }
     }
     Ok(LogProofs { proofs, ..LogProofs::default() })

@@ -36,7 +36,7 @@ use super::{
 };
 
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);
-/// Requests can be stored out of order, so a listing reads this many milliseconds again.
+/// Requests can be stored out of order, so each listing reads this many milliseconds again.
 const OVERLAP_MS: u64 = 2_000;
 /// The overlap of the listing before an alert. It also covers the clocks of other coordinators.
 const ALERT_OVERLAP_MS: u64 = 120_000;
@@ -134,9 +134,8 @@ async fn index_entry(client: &Client, status: &Status) -> Result<Option<IndexedR
     }))
 }
 
-/// Indexes the requests since the last listing; the first one reads all. Returns the time of the
-/// newest request.
-async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<u64, StepError> {
+/// Indexes the requests since the last listing; the first one reads all.
+async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<(), StepError> {
     let client = &watcher.cluster.client;
     let database = &watcher.database;
     let mut newest_ms = database.transact(request_index::indexed_ms).await?;
@@ -154,7 +153,7 @@ async fn index_requests(watcher: &Watcher, overlap_ms: u64) -> Result<u64, StepE
         database.transact(move |tx| request_index::add(tx, &entries)).await?;
         if page.next.is_empty() {
             database.transact(move |tx| request_index::raise_indexed_ms(tx, newest_ms)).await?;
-            return Ok(newest_ms);
+            return Ok(());
         }
         query.page = page.next;
     }
@@ -300,29 +299,11 @@ pub(super) async fn due(
     Ok(all)
 }
 
-/// The last listing of the newest requests.
-#[derive(Clone, Copy)]
-struct Listing {
-    began: Instant,
-    newest_ms: u64,
-    /// The end of the first listing that had this newest request.
-    newest_since: Instant,
-}
-
-impl Listing {
-    /// Returns the overlap of the next listing. Once a listing has waited out the overlap, no more
-    /// is needed, or a payout's last rows would be read again for each block.
-    fn next_overlap_ms(&self) -> u64 {
-        let waited = self.began.saturating_duration_since(self.newest_since);
-        if waited > Duration::from_millis(OVERLAP_MS) { 0 } else { OVERLAP_MS }
-    }
-}
-
 /// Matches new outflows to requests. It never waits for the nodes, so that a theft is not queued
 /// behind the verification of ordinary payments.
 #[derive(Default)]
 pub(super) struct Matcher {
-    listing: Option<Listing>,
+    indexed_at: Option<Instant>,
 }
 
 impl Task for Matcher {
@@ -332,16 +313,9 @@ impl Task for Matcher {
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
         let new = due(watcher, MovementState::New).await?;
-        if !new.is_empty() || self.listing.is_none_or(|last| last.began.elapsed() > INDEX_INTERVAL)
-        {
-            let began = Instant::now();
-            let overlap_ms = self.listing.map_or(OVERLAP_MS, |last| last.next_overlap_ms());
-            let newest_ms = index_requests(watcher, overlap_ms).await?;
-            let newest_since = match self.listing {
-                Some(last) if last.newest_ms == newest_ms => last.newest_since,
-                _ => Instant::now(),
-            };
-            self.listing = Some(Listing { began, newest_ms, newest_since });
+        if !new.is_empty() || self.indexed_at.is_none_or(|at| at.elapsed() > INDEX_INTERVAL) {
+            index_requests(watcher, OVERLAP_MS).await?;
+            self.indexed_at = Some(Instant::now());
         }
         if new.is_empty() {
             return Ok(Wait::ForChange);
@@ -372,20 +346,5 @@ impl Task for Matcher {
             Some(error) => Err(error),
             None => Ok(Wait::None),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn listings_overlap_until_one_has_begun_after_every_late_request() {
-        let newest_since = Instant::now();
-        let after = |ms| {
-            let began = newest_since + Duration::from_millis(ms);
-            Listing { began, newest_ms: 1, newest_since }.next_overlap_ms()
-        };
-        assert_eq!([0, OVERLAP_MS, OVERLAP_MS + 1].map(after), [OVERLAP_MS, OVERLAP_MS, 0]);
     }
 }

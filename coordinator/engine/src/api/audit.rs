@@ -35,6 +35,9 @@ impl Audit for Api {
     ) -> Result<Response<v1::RequestProof>, Status> {
         self.admit_caller(request.extensions())?;
         let ids = request.into_inner().request_ids;
+        if ids.is_empty() {
+            return Ok(Response::new(v1::RequestProof::default()));
+        }
         for id in at_most("request_ids", &ids, MAX_PROVED_REQUESTS).map_err(Failure::from)? {
             request_id(id)?;
         }

@@ -2,8 +2,9 @@
 //!
 //! The log is divided into *spans* whose lengths are powers of two, the longest first. The table of
 //! a span has a *slot* for each entry with a request: four bytes of the id, then the entry's offset
-//! in the span. Slots are sorted, and a table never changes. Its name is the span's Merkle hash, so
-//! it is never used for another history. Where a table is missing, the side index is read instead.
+//! in the span. Slots are sorted, and their number follows them. A table never changes. Its name is
+//! the span's Merkle hash, so it is never used for another history. Where a table is missing or
+//! incomplete, the side index is read instead.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -22,13 +23,21 @@ const MAX_SPAN: u64 = 1 << 20;
 /// The size of a slot, in bytes.
 const SLOT: u64 = 8;
 
+/// Returns the end of a table with this many slots. A truncated or zeroed file lacks it.
+fn trailer(count: u64) -> Row {
+    [[0xff; 4], u32::try_from(count).unwrap_or(u32::MAX).to_be_bytes()]
+}
+
 /// Returns the indices that a table lists under these prefixes of ids.
 fn search(table: &fs::File, start: u64, prefixes: &BTreeSet<[u8; 4]>) -> io::Result<BTreeSet<u64>> {
-    let count = table.metadata()?.len() / SLOT;
+    let count = (table.metadata()?.len() / SLOT).saturating_sub(1);
     let read = |position: u64| {
         let mut slot = Row::default();
         table.read_exact_at(slot.as_flattened_mut(), position.saturating_mul(SLOT)).map(|()| slot)
     };
+    if read(count)? != trailer(count) {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
 
     let mut found = BTreeSet::new();
     for wanted in prefixes {
@@ -118,8 +127,11 @@ impl Reader {
         let mut current = BTreeSet::new();
         for span in self.spans().iter().filter(|span| span.end.is_multiple_of(WIDTH)) {
             let path = self.table_path(span)?;
-            if !path.exists() {
-                disk::swap(&path, self.build_table(span)?.as_flattened().as_flattened())?;
+            // Without its rows, the writer would have to parse every entry of the span.
+            if !path.exists() && self.rows(span).all(|(_, row)| row != index::UNKNOWN) {
+                let mut table = self.build_table(span)?;
+                table.push(trailer(table.len() as u64));
+                disk::swap(&path, table.as_flattened().as_flattened())?;
                 if span.end.is_multiple_of(MAX_SPAN) {
                     return Ok(false);
                 }
@@ -140,8 +152,9 @@ impl Reader {
     pub(super) fn verify_tables(&self) -> Result<(), Error> {
         for span in self.spans() {
             let path = self.table_path(&span)?;
-            let Some(bytes) = disk::read(&path, MAX_SPAN * SLOT)? else { continue };
-            let table: &[Row] = bytes.as_chunks().0.as_chunks().0;
+            let Some(bytes) = disk::read(&path, (MAX_SPAN + 1) * SLOT)? else { continue };
+            let rows: &[Row] = bytes.as_chunks().0.as_chunks().0;
+            let table = rows.split_last().map_or(rows, |(_trailer, slots)| slots);
 
             // A table may also list entries that were archived later.
             let is_listed = |slot: &Row| table.binary_search(slot).is_ok();

@@ -81,6 +81,7 @@ async fn entries_are_found_whatever_their_times_and_whichever_index_is_missing()
     check();
     fs::remove_dir_all(dir.path().join("requests")).unwrap();
     check();
+    fs::remove_file(dir.path().join("index")).unwrap();
     drop(open(dir.path(), 1));
     assert_eq!(tables(dir.path()).len(), 2);
     check();
@@ -96,6 +97,21 @@ async fn tables_of_another_history_are_not_used() {
     fs::remove_dir_all(dir.path().join("requests")).unwrap();
     fs::rename(other.path().join("requests"), dir.path().join("requests")).unwrap();
     assert_eq!(found(dir.path(), request(7)), [7, 107, 207]);
+}
+
+#[tokio::test]
+async fn a_truncated_or_zeroed_table_is_not_used() {
+    let (dir, log) = fresh(1);
+    fill(&log, 0..300).await;
+    drop(log);
+
+    let changes: [fn(&mut Vec<u8>); 3] =
+        [Vec::clear, |bytes| bytes.truncate(8), |bytes| bytes.fill(0)];
+    for change in changes {
+        let spoiled = copy(dir.path());
+        edit(&tables(spoiled.path()).remove(0), change);
+        assert_eq!(found(spoiled.path(), request(7)), [7, 107, 207]);
+    }
 }
 
 #[tokio::test]

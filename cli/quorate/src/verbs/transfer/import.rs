@@ -16,6 +16,7 @@ use quorate_policy::{
     chain::Address, document::Document, initiator::InitiatorKey, recipients::Payee,
 };
 use tokio::{
+    sync::Semaphore,
     task::JoinSet,
     time::{Instant, sleep},
 };
@@ -46,6 +47,9 @@ const CONCURRENT_CALLS: usize = 64;
 const CONCURRENT_WATCHES: usize = 8;
 /// The pause before a call is repeated after a temporary error.
 const PAUSE: Duration = Duration::from_millis(250);
+/// The pauses that run at once. More repeated calls would only use up the rate limit, which other
+/// programs with this certificate share.
+static PAUSES: Semaphore = Semaphore::const_new(8);
 /// The time for which a call is repeated while the coordinator is busy. A large file keeps the
 /// client at its rate limit, where one call can be refused many times in a row.
 const BUSY_PATIENCE: Duration = Duration::from_secs(120);
@@ -215,6 +219,7 @@ where
         if started.elapsed() >= patience {
             return outcome;
         }
+        let _turn = PAUSES.acquire().await;
         sleep(PAUSE).await;
     }
 }
