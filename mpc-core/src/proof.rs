@@ -20,9 +20,12 @@
     reason = "field and group operations wrap by definition"
 )]
 
+use rand_core::Rng;
+
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::group::{EncodedPoint, Group, Point, PointBytes, Scalar};
 use crate::id::{NodeId, PartyIndex};
+use crate::secret::hedge::HedgedRng;
 use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag};
 
@@ -85,7 +88,7 @@ impl<P: Prover> Context<'_, P> {
 /// Knowledge of `a` in `A = a*G`. Encoded as `T || z`: 64 bytes, 65 on secp256k1.
 ///
 /// `T` is kept as bytes: the verifier recomputes it from valid points and compares encodings, so it
-/// need not be decoded.
+/// is decoded only for a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogProof<G: Group> {
     commitment: PointBytes<G>,
@@ -125,11 +128,21 @@ impl<G: Group> LogProof<G> {
     /// no proof.
     #[must_use]
     pub fn verify(&self, context: &Context<'_, impl Prover>, public: &EncodedPoint<G>) -> bool {
-        let challenge = Self::challenge(context, public, &self.commitment);
-        let commitment = Point::double_mul_vartime(&-challenge, public.point(), &self.response);
-        !public.point().is_identity()
-            && !commitment.is_identity()
-            && commitment.encode() == self.commitment
+        self.equation(context, public).holds()
+    }
+
+    /// The equation that the verifier checks.
+    pub(crate) fn equation(
+        &self,
+        context: &Context<'_, impl Prover>,
+        public: &EncodedPoint<G>,
+    ) -> LogEquation<G> {
+        LogEquation {
+            public: *public.point(),
+            commitment: self.commitment,
+            challenge: Self::challenge(context, public, &self.commitment),
+            response: self.response,
+        }
     }
 
     /// Appends the encoding.
@@ -145,6 +158,63 @@ impl<G: Group> LogProof<G> {
         let commitment = PointBytes::from_slice(field, reader.bytes(field, G::POINT_BYTES)?)?;
         let response = Scalar::decode(field, reader.bytes(field, 32)?)?;
         Ok(Self { commitment, response })
+    }
+}
+
+/// The check of a [`LogProof`]: `z*G == T + e*A`, where neither `A` nor `T` is the identity.
+#[derive(Clone, Debug)]
+pub(crate) struct LogEquation<G: Group> {
+    public: Point<G>,
+    commitment: PointBytes<G>,
+    challenge: Scalar<G>,
+    response: Scalar<G>,
+}
+
+impl<G: Group> LogEquation<G> {
+    /// Checks this equation by itself. Variable time.
+    pub(crate) fn holds(&self) -> bool {
+        #[cfg(test)]
+        tests::SINGLE_CHECKS.with(|count| count.set(count.get() + 1));
+        let commitment = Point::double_mul_vartime(&-self.challenge, &self.public, &self.response);
+        !self.public.is_identity()
+            && !commitment.is_identity()
+            && commitment.encode() == self.commitment
+    }
+
+    /// Checks the sum of all equations, each with a weight of 128 bits. If one is false, so is the
+    /// sum, except with probability 2^-128. Variable time in all but `hedge`.
+    ///
+    /// The weights depend on the secret `hedge` and on every equation, so they need not stay secret
+    /// afterwards.
+    pub(crate) fn all_hold(equations: &[Self], hedge: &SecretBytes<32>) -> bool {
+        // A challenge is a hash of everything in its equation but the response.
+        let scalars = equations.iter().flat_map(|equation| [equation.challenge, equation.response]);
+        let context: Vec<u8> = scalars.flat_map(|scalar| scalar.encode()).collect();
+        let mut weights = HedgedRng::new("proof/weights", hedge, &[], &[&context]);
+
+        let mut terms = Vec::new();
+        let mut response = Scalar::zero();
+        for equation in equations {
+            // Decoding refuses the identity, and a small-order component, which a weight could
+            // cancel.
+            let Ok(commitment) = equation.commitment.decode("commitment") else {
+                return false;
+            };
+            if equation.public.is_identity() {
+                return false;
+            }
+
+            let mut bytes = [0; 64];
+            weights.fill_bytes(&mut bytes[..16]);
+            let weight = Scalar::from_wide_le(&bytes);
+            #[cfg(quorate_constant_time)]
+            let weight = crate::constant_time::declassified("batch weight", weight);
+            terms.push((weight, commitment));
+            terms.push((weight * equation.challenge, equation.public));
+            response += weight * equation.response;
+        }
+        terms.push((-response, Point::generator()));
+        Point::multi_mul_vartime(&terms).is_identity()
     }
 }
 
@@ -245,11 +315,20 @@ impl<G: Group, const N: usize> EqualityProof<G, N> {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use rand_chacha::ChaCha20Rng;
     use rand_core::SeedableRng;
 
     use super::*;
     use crate::group::{Ed25519, Ristretto255, Secp256k1};
+    use crate::id::Purpose;
+    use crate::testing::{Simulator, rng};
+
+    thread_local! {
+        /// The number of equations that this thread has checked by themselves.
+        pub(super) static SINGLE_CHECKS: Cell<usize> = const { Cell::new(0) };
+    }
 
     fn context<'a>(fields: &'a [&'a [u8]], prover: u16) -> Context<'a> {
         Context { tag: Tag::DKG_POP, fields, prover: PartyIndex::new(prover).unwrap() }
@@ -302,6 +381,84 @@ mod tests {
         log_proofs_are_bound_to_statement_and_context::<Ed25519>();
         log_proofs_are_bound_to_statement_and_context::<Secp256k1>();
         log_proofs_are_bound_to_statement_and_context::<Ristretto255>();
+    }
+
+    /// A true equation, except that the secret or the nonce may be zero.
+    fn equation<G: Group>(secret: u64, nonce: u64) -> LogEquation<G> {
+        let challenge = Scalar::random(&mut rng(secret));
+        let [secret, nonce] = [secret, nonce].map(Scalar::from_u64);
+        LogEquation {
+            public: Point::mul_base(&secret),
+            commitment: Point::mul_base(&nonce).encode(),
+            challenge,
+            response: nonce + challenge * secret,
+        }
+    }
+
+    /// Returns the result of the batch, after checking that single checks agree with it.
+    fn batch_verdict<G: Group>(equations: &[LogEquation<G>]) -> bool {
+        let expected = equations.iter().all(LogEquation::holds);
+        // A weight cancels a component of order 2 for every other seed.
+        for seed in 0..16 {
+            let hedge = SecretBytes::random(&mut rng(seed));
+            assert_eq!(LogEquation::all_hold(equations, &hedge), expected);
+        }
+        expected
+    }
+
+    fn batches_agree_with_single_checks<G: Group>() {
+        let valid = [1, 2, 3].map(|number| equation::<G>(number, 10 + number));
+        for count in 0..=valid.len() {
+            assert!(batch_verdict(&valid[..count]));
+        }
+
+        let changes: [fn(&mut LogEquation<G>); 6] = [
+            |changed| changed.public = -changed.public,
+            |changed| changed.commitment = Point::generator_bytes(),
+            |changed| changed.challenge += Scalar::one(),
+            |changed| changed.response += Scalar::one(),
+            |changed| *changed = equation(0, 5),
+            |changed| *changed = equation(5, 0),
+        ];
+        for position in 0..valid.len() {
+            for change in changes {
+                let mut changed = valid.clone();
+                change(&mut changed[position]);
+                assert!(!batch_verdict(&changed));
+            }
+
+            // These errors cancel out in a sum without weights.
+            let mut changed = valid.clone();
+            changed[position].response += Scalar::one();
+            changed[(position + 1) % valid.len()].response += -Scalar::one();
+            assert!(!batch_verdict(&changed));
+        }
+    }
+
+    #[test]
+    fn a_batch_holds_only_if_each_equation_does() {
+        batches_agree_with_single_checks::<Ed25519>();
+        batches_agree_with_single_checks::<Secp256k1>();
+        batches_agree_with_single_checks::<Ristretto255>();
+    }
+
+    #[test]
+    fn a_batch_refuses_a_commitment_with_a_small_order_component() {
+        let valid = equation::<Ed25519>(1, 2);
+        for commitment in valid.commitment.decode("T").unwrap().with_each_torsion() {
+            assert!(!batch_verdict(&[valid.clone(), LogEquation { commitment, ..valid }]));
+        }
+    }
+
+    #[test]
+    fn an_honest_key_generation_checks_no_proof_by_itself() {
+        for purpose in [Purpose::Ed25519, Purpose::Bip340] {
+            let before = SINGLE_CHECKS.get();
+            let mut simulator = Simulator::start(purpose, 2, 3, 1);
+            simulator.run();
+            assert_eq!(simulator.output(1).share.public(), simulator.output(3).share.public());
+            assert_eq!(SINGLE_CHECKS.get(), before);
+        }
     }
 
     #[test]

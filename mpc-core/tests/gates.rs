@@ -65,7 +65,9 @@ fn hashing_happens_in_the_transcript_only() {
 #[test]
 fn curve_libraries_are_confined_to_their_modules() {
     assert_eq!(mentioning("curve25519_dalek::"), ["group/ed25519.rs", "group/ristretto255.rs"]);
-    assert_eq!(mentioning(" k256::"), ["group/secp256k1.rs", "verify.rs"].map(str::to_owned));
+    // The subgroup test takes only the big integers that k256 exports.
+    let users = ["group/ed25519/subgroup.rs", "group/secp256k1.rs", "verify.rs"];
+    assert_eq!(mentioning(" k256::"), users);
     assert_eq!(mentioning("ed25519_dalek::"), ["identity.rs"]);
 }
 

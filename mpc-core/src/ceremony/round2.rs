@@ -22,7 +22,7 @@ use crate::group::{EncodedPoint, Group, Point, Ristretto255, Scalar};
 use crate::id::{NodeId, PartyIndex, SessionId};
 use crate::keys::KeyGroup;
 use crate::polynomial::{Commitment, SecretPolynomial};
-use crate::proof::{Context, LogProof};
+use crate::proof::{Context, LogEquation, LogProof};
 use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag};
 use crate::{Error, Fault};
@@ -150,8 +150,7 @@ impl<G: Group> Reveal<G> {
         deal.ok_or(Error::Unreachable("a dealer's message has no deal"))
     }
 
-    /// Runs the publicly verifiable checks on a dealer: the opening of its commitment, its constant
-    /// term if prescribed, and all its proofs.
+    /// Runs the publicly verifiable checks on a dealer: [`Self::check_opening`], then each proof.
     pub(super) fn check(
         &self,
         plan: &Plan,
@@ -160,11 +159,64 @@ impl<G: Group> Reveal<G> {
         role: &Role,
         first: &round1::Commit,
     ) -> Result<(), Fault> {
+        self.check_opening(plan, node, role, first)?;
         match (&self.deal, role.dealer) {
-            (Some(deal), Some(index)) => deal.check(plan, session, node, index, first),
+            (Some(deal), Some(index)) => deal.check_proofs(session, index),
             _ => Ok(()),
         }
     }
+
+    /// Checks the opening of a dealer's commitment, and its constant term if prescribed.
+    pub(super) fn check_opening(
+        &self,
+        plan: &Plan,
+        node: &NodeId,
+        role: &Role,
+        first: &round1::Commit,
+    ) -> Result<(), Fault> {
+        let (Some(deal), Some(index)) = (&self.deal, role.dealer) else {
+            return Ok(());
+        };
+        let opening = Opening {
+            commitment: &deal.commitment,
+            sending_key: &deal.sending_key,
+            chain_code: &deal.chain_code,
+            blind: &deal.blind,
+        };
+        let committed = opening.commit(plan, index, &first.nonce, first.receiving.as_ref());
+        if first.commitment != Some(committed) {
+            return Err(Fault::CommitmentMismatch);
+        }
+
+        let points = deal.commitment.points();
+        // Any other constant term would change an existing key (specification, 9.1).
+        if let Some(dealer) = plan.dealer(node)
+            && points.first().map(EncodedPoint::as_slice) != Some(&dealer.constant)
+        {
+            return Err(Fault::WrongConstant);
+        }
+        Ok(())
+    }
+}
+
+/// Verifies the proofs of all dealers but `me`, as one batch for each group. A failure names nobody;
+/// [`Reveal::check`] does.
+pub(super) fn all_proofs_hold<G: Group>(
+    session: SessionId,
+    round: &CompleteRound<'_, Reveal<G>>,
+    me: &NodeId,
+    hedge: &SecretBytes<32>,
+) -> Result<bool, Error> {
+    let mut coefficients = Vec::new();
+    let mut sending_keys = Vec::new();
+    for (index, entry) in round.dealers().filter(|(_, entry)| entry.node != *me) {
+        let deal = entry.message().deal()?;
+        for (_, equation) in deal.coefficient_equations(session, index) {
+            coefficients.push(equation.ok_or(Error::Unreachable("a coefficient without a proof"))?);
+        }
+        sending_keys.push(deal.sending_equation(session, index));
+    }
+    Ok(LogEquation::all_hold(&coefficients, hedge) && LogEquation::all_hold(&sending_keys, hedge))
 }
 
 impl<G: Group> Deal<G> {
@@ -182,54 +234,35 @@ impl<G: Group> Deal<G> {
             .ok_or(Error::Unreachable("a share vector is shorter than the committee"))
     }
 
-    fn check(
+    /// The number of each coefficient, with the equation of its proof if it has one.
+    fn coefficient_equations(
         &self,
-        plan: &Plan,
         session: SessionId,
-        node: &NodeId,
         index: PartyIndex,
-        first: &round1::Commit,
-    ) -> Result<(), Fault> {
-        let opening = Opening {
-            commitment: &self.commitment,
-            sending_key: &self.sending_key,
-            chain_code: &self.chain_code,
-            blind: &self.blind,
-        };
-        let committed = opening.commit(plan, index, &first.nonce, first.receiving.as_ref());
-        if first.commitment != Some(committed) {
-            return Err(Fault::CommitmentMismatch);
-        }
-
-        let points = self.commitment.points();
-        // Any other constant term would change an existing key (specification, 9.1).
-        if let Some(dealer) = plan.dealer(node)
-            && points.first().map(EncodedPoint::as_slice) != Some(&dealer.constant)
-        {
-            return Err(Fault::WrongConstant);
-        }
-
-        for (number, point) in (0_u16..).zip(points) {
+    ) -> impl Iterator<Item = (u16, Option<LogEquation<G>>)> {
+        (0_u16..).zip(self.commitment.points()).map(move |(number, point)| {
+            let fields: [&[u8]; 2] = [session.as_bytes(), &number.to_be_bytes()];
+            let context = coefficient_context(&fields, index);
             let proof = self.coefficient_proofs.get(usize::from(number));
-            let holds = proof.is_some_and(|proof| {
-                proof.verify(
-                    &coefficient_context(&[session.as_bytes(), &number.to_be_bytes()], index),
-                    point,
-                )
-            });
-            if !holds {
+            (number, proof.map(|proof| proof.equation(&context, point)))
+        })
+    }
+
+    fn sending_equation(&self, session: SessionId, index: PartyIndex) -> LogEquation<Ristretto255> {
+        let fields: [&[u8]; 1] = [session.as_bytes()];
+        self.sending_proof.equation(&sending_context(&fields, index), &self.sending_key)
+    }
+
+    fn check_proofs(&self, session: SessionId, index: PartyIndex) -> Result<(), Fault> {
+        for (number, equation) in self.coefficient_equations(session, index) {
+            if !equation.is_some_and(|equation| equation.holds()) {
                 return Err(Fault::InvalidProof { proof: "coefficient", number });
             }
         }
-
-        if self
-            .sending_proof
-            .verify(&sending_context(&[session.as_bytes()], index), &self.sending_key)
-        {
-            Ok(())
-        } else {
-            Err(Fault::InvalidProof { proof: "sending key", number: 0 })
+        if !self.sending_equation(session, index).holds() {
+            return Err(Fault::InvalidProof { proof: "sending key", number: 0 });
         }
+        Ok(())
     }
 }
 
@@ -341,7 +374,7 @@ impl<G: Group> Dealer<'_, G> {
 pub(super) struct Dealt<G: Group> {
     /// A receiver's one-time secret key, which decrypts its shares.
     pub(super) receiving: Option<SecretScalar<Ristretto255>>,
-    /// Randomness for the proof of a complaint.
+    /// Randomness for the proofs of round 3, and for the weights that verify those of round 2.
     pub(super) hedge: SecretBytes<32>,
     /// The share that this party dealt to itself, if it is both dealer and receiver.
     pub(super) own: Option<SecretScalar<G>>,

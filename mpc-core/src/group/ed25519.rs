@@ -1,5 +1,7 @@
 //! The prime-order subgroup of edwards25519.
 
+mod subgroup;
+
 use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
 use curve25519_dalek::scalar::Scalar as DalekScalar;
 use curve25519_dalek::traits::{Identity, IsIdentity, MultiscalarMul, VartimeMultiscalarMul};
@@ -98,14 +100,7 @@ impl Curve for Ed25519 {
         if !is_canonical(compressed.as_bytes()) {
             return Err(Problem::NotCanonical);
         }
-        // A point P is in the subgroup of prime order L exactly if (L - 1) * P is -P. This is fast,
-        // because L - 1 has few non-zero signed digits.
-        let multiple = EdwardsPoint::vartime_double_scalar_mul_basepoint(
-            &-DalekScalar::ONE,
-            &point,
-            &DalekScalar::ZERO,
-        );
-        if multiple == -point { Ok(point) } else { Err(Problem::Torsion) }
+        if subgroup::contains(compressed.as_bytes()) { Ok(point) } else { Err(Problem::Torsion) }
     }
 
     fn point_encode(point: &EdwardsPoint, out: &mut [u8; MAX_POINT_LEN]) {
@@ -214,8 +209,10 @@ mod tests {
 
     #[test]
     fn a51_torsion_check_matches_the_library() {
-        for multiple in 0..16_u64 {
-            let point = EdwardsPoint::mul_base(&DalekScalar::from(multiple));
+        let rng = &mut crate::testing::rng(1);
+        let random = core::iter::repeat_with(|| DalekScalar::random(rng)).take(1000);
+        for multiple in (0..16_u64).map(DalekScalar::from).chain(random) {
+            let point = EdwardsPoint::mul_base(&multiple);
             for small in curve25519_dalek::constants::EIGHT_TORSION {
                 let sum = point + small;
                 let decoded = Ed25519::point_decode(sum.compress().as_bytes());

@@ -20,7 +20,7 @@ use crate::ceremony::finish::FinalizeKey;
 use crate::ceremony::frontend::{Candidate, Certified, Uncertified};
 use crate::ceremony::pairing::{DirectMessage, Pairing};
 use crate::ceremony::plan::MessageType;
-use crate::ceremony::round2::Dealt;
+use crate::ceremony::round2::{self, Dealt};
 use crate::ceremony::round3::{self, Received, SummedShare};
 use crate::ceremony::{round1, verifier};
 use crate::envelope::{Envelope, Header, Recipient};
@@ -190,10 +190,15 @@ impl<G: FinalizeKey> Machine<G> {
 
         let first = self.commits.complete(&self.plan)?;
         let second = self.reveals.complete(&self.plan)?;
+        let proofs_hold = round2::all_proofs_hold(session, &second, &self.party.me, &dealt.hedge)?;
         for entry in second.iter().filter(|entry| entry.node != self.party.me) {
             let opened = first.of(&entry.node)?;
             let message = entry.message();
-            let checked = message.check(&self.plan, session, &entry.node, &entry.role, opened);
+            let checked = if proofs_hold {
+                message.check_opening(&self.plan, &entry.node, &entry.role, opened)
+            } else {
+                message.check(&self.plan, session, &entry.node, &entry.role, opened)
+            };
             if let Err(fault) = checked {
                 let accused = &entry.signed.envelope;
                 let evidence = verifier::round2_evidence(&self.plan, &self.commits, accused);
