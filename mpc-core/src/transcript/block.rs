@@ -59,11 +59,6 @@ impl Vectors {
         None
     }
 
-    #[cfg(test)]
-    fn supported() -> impl Iterator<Item = Self> {
-        core::iter::empty()
-    }
-
     fn compress<const DONE: usize>(
         self,
         _start: &[u32; 8],
@@ -114,22 +109,13 @@ impl<const DONE: usize> Blocks<DONE> {
             }
             return digests;
         }
-
-        // Each step is done for all blocks before the next, so that the processor overlaps the
-        // compressions.
-        let mut blocks = [[0; 64]; LANES];
-        for (lane, block) in blocks.iter_mut().enumerate() {
-            for (place, bytes) in block.as_chunks_mut().0.iter_mut().enumerate() {
-                // The common words are converted only once.
-                let source = if place < DONE { 0 } else { lane };
-                *bytes = self.words[place][source].to_be_bytes();
+        for (lane, digest) in digests.iter_mut().enumerate() {
+            let mut block = [0; 64];
+            for (bytes, word) in block.as_chunks_mut().0.iter_mut().zip(&self.words) {
+                *bytes = word[lane].to_be_bytes();
             }
-        }
-        let mut states = [START; LANES];
-        for (state, block) in states.iter_mut().zip(&blocks) {
-            compress256(state, core::slice::from_ref(block));
-        }
-        for (digest, state) in digests.iter_mut().zip(states) {
+            let mut state = START;
+            compress256(&mut state, core::slice::from_ref(&block));
             for (digest, [high, low]) in digest.iter_mut().zip(state.as_chunks().0) {
                 *digest = join(*high, *low);
             }
@@ -327,17 +313,12 @@ mod tests {
         }
     }
 
-    /// Uses the fastest SIMD instructions, also where SHA-256 instructions would be preferred.
     #[test]
     fn each_expander_is_plain_sha256_of_its_fields() {
         let key = &[9; 32];
-        let mut wide = (Columns::new(key), Counted::new(key), Pads::new(key));
-        wide.0.0.vectors = Vectors::supported().next();
-        wide.1.0.vectors = wide.0.0.vectors;
-        wide.2.0.vectors = wide.0.0.vectors;
-        columns(wide.0, key);
-        counted(&wide.1, key);
-        pads(wide.2, key);
+        columns(Columns::new(key), key);
+        counted(&Counted::new(key), key);
+        pads(Pads::new(key), key);
     }
 
     /// Runs the scalar fallback, whatever the test machine supports.

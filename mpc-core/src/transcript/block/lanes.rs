@@ -1,8 +1,9 @@
 //! Sixteen SHA-256 blocks at a time, one per SIMD lane.
 //!
 //! A block is a chain of 64 dependent rounds, so hashing blocks one after the other leaves most of
-//! a processor idle. A library detects the instruction set and returns a capability token: at run
-//! time on x86-64, and at compile time for WebAssembly. Runs in constant time.
+//! a processor idle, even with SHA-256 instructions. A library detects the instruction set and
+//! returns a capability token: at run time on x86-64, and at compile time for WebAssembly. Runs in
+//! constant time.
 
 use core::num::Wrapping;
 use core::ops::{Add, BitAnd, BitOr, BitXor, Shr};
@@ -233,6 +234,7 @@ fn compress_chain(simd: Avx2, state: &mut [u32; 8], batches: &[[[u8; 64]; LANES]
 #[cfg(target_arch = "x86_64")]
 pub(super) fn compress_prefix<'a>(state: &mut [u32; 8], blocks: &'a [[u8; 64]]) -> &'a [[u8; 64]] {
     if let (batches @ [_, ..], rest) = blocks.as_chunks()
+        && !std::arch::is_x86_feature_detected!("sha")
         && let Some(Vectors::Avx2(simd)) = Vectors::detect()
     {
         simd.vectorize(
@@ -244,7 +246,7 @@ pub(super) fn compress_prefix<'a>(state: &mut [u32; 8], blocks: &'a [[u8; 64]]) 
     blocks
 }
 
-/// The SIMD instruction sets that can be faster than hashing one block at a time.
+/// The SIMD instruction sets that are faster than hashing one block at a time.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Vectors {
     /// Sixteen lanes, with rotations.
@@ -261,16 +263,11 @@ pub(super) enum Vectors {
 impl Vectors {
     /// Returns the instruction set to use, if any.
     pub(super) fn detect() -> Option<Self> {
-        match Self::supported().next()? {
-            // SHA-256 instructions beat eight lanes that have no rotations.
-            #[cfg(target_arch = "x86_64")]
-            Self::Avx2(_) if std::arch::is_x86_feature_detected!("sha") => None,
-            vectors => Some(vectors),
-        }
+        Self::supported().next()
     }
 
     /// The instruction sets of this processor, the fastest first.
-    pub(super) fn supported() -> impl Iterator<Item = Self> {
+    fn supported() -> impl Iterator<Item = Self> {
         let level = Level::new();
         let kinds = [
             #[cfg(target_arch = "x86_64")]
