@@ -21,6 +21,8 @@
 )]
 
 #[cfg(not(quorate_node_only))]
+mod extended;
+#[cfg(not(quorate_node_only))]
 mod secret;
 #[cfg(not(quorate_node_only))]
 mod xpub;
@@ -28,7 +30,10 @@ mod xpub;
 use core::fmt;
 use core::str::FromStr;
 
-use crate::group::{Ed25519, Point, Scalar, Secp256k1};
+#[cfg(not(quorate_node_only))]
+pub use extended::ExtendedKey;
+
+use crate::group::{Ed25519, EncodedPoint, Point, Scalar, Secp256k1};
 use crate::id::Suite;
 use crate::keys::{KeyGroup, PublicKeyPackage};
 use crate::transcript::ciphersuite::hmac_sha512;
@@ -143,7 +148,7 @@ pub(crate) struct Child<G: Derive> {
 pub(crate) trait Derive: KeyGroup {
     /// Returns the tweak and the chain code of one step; `None` if the index has no child.
     fn step(
-        key: &Point<Self>,
+        key: &EncodedPoint<Self>,
         chain_code: &[u8; 32],
         index: u32,
     ) -> Option<(Scalar<Self>, [u8; 32])>;
@@ -151,11 +156,11 @@ pub(crate) trait Derive: KeyGroup {
 
 impl Derive for Secp256k1 {
     fn step(
-        key: &Point<Self>,
+        key: &EncodedPoint<Self>,
         chain_code: &[u8; 32],
         index: u32,
     ) -> Option<(Scalar<Self>, [u8; 32])> {
-        let digest = hmac_sha512(chain_code, &[key.encode().as_slice(), &index.to_be_bytes()]);
+        let digest = hmac_sha512(chain_code, &[key.as_slice(), &index.to_be_bytes()]);
         from_hmac(&digest)
     }
 }
@@ -170,15 +175,31 @@ fn from_hmac(digest: &[u8; 64]) -> Option<(Scalar<Secp256k1>, [u8; 32])> {
 
 impl Derive for Ed25519 {
     fn step(
-        key: &Point<Self>,
+        key: &EncodedPoint<Self>,
         chain_code: &[u8; 32],
         index: u32,
     ) -> Option<(Scalar<Self>, [u8; 32])> {
-        let key = key.encode();
+        let key = key.as_slice();
         let tweak = transcript::wide(Tag::HD_ED25519).field(chain_code).field(key);
         let next = transcript::hash(Tag::HD_ED25519_CC).field(chain_code).field(key);
         Some((tweak.u32(index).scalar(), next.u32(index).digest()))
     }
+}
+
+/// The child of `key` at one index. `mul_base` multiplies the generator.
+fn direct_child<G: Derive>(
+    key: &EncodedPoint<G>,
+    chain_code: &[u8; 32],
+    index: u32,
+    mul_base: fn(&Scalar<G>) -> Point<G>,
+) -> Result<Child<G>, HdError> {
+    let none = HdError::NoSuchChild { index };
+    let (tweak, chain_code) = G::step(key, chain_code, index).ok_or(none)?;
+    let point = *key.point() + mul_base(&tweak);
+    if point.is_identity() {
+        return Err(none);
+    }
+    Ok(Child { tweak, point, chain_code })
 }
 
 /// The child of `key` at `path`. Public values, variable time.
@@ -189,13 +210,9 @@ pub(crate) fn derive<G: Derive>(
 ) -> Result<Child<G>, HdError> {
     let start = Child { tweak: Scalar::zero(), point: *key, chain_code: *chain_code };
     path.0.iter().try_fold(start, |parent, index| {
-        let none = HdError::NoSuchChild { index: *index };
-        let (tweak, chain_code) = G::step(&parent.point, &parent.chain_code, *index).ok_or(none)?;
-        let point = parent.point + Point::mul_base(&tweak);
-        if point.is_identity() {
-            return Err(none);
-        }
-        Ok(Child { tweak: parent.tweak + tweak, point, chain_code })
+        let key = EncodedPoint::new(parent.point);
+        let child = direct_child(&key, &parent.chain_code, *index, Point::mul_base)?;
+        Ok(Child { tweak: parent.tweak + child.tweak, ..child })
     })
 }
 

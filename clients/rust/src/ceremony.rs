@@ -253,7 +253,7 @@ impl Client {
         request: [u8; 32],
         mut on_update: impl FnMut(&v1::OrderStatus),
     ) -> Result<v1::OrderStatus, Error> {
-        let mut heard_at = Instant::now();
+        let mut lost_at = None;
         let mut pause = PAUSES.first();
         loop {
             let mut has_update = false;
@@ -263,10 +263,10 @@ impl Client {
             };
             let outcome = self.follow_order(request, report).await;
             if has_update {
-                heard_at = Instant::now();
+                lost_at = Some(Instant::now());
             }
 
-            let may_return = heard_at.elapsed() < RESTART_TIME;
+            let may_return = lost_at.is_some_and(|at| at.elapsed() < RESTART_TIME);
             match outcome {
                 Err(Error::Retry(_)) if may_return => sleep(pause).await,
                 end => return end,

@@ -15,7 +15,7 @@ use quorate_policy::{
     chain::Chain,
     transaction::Scheme,
 };
-use quorate_proto::keys::{DerivationPath, HdError, PublicKeyPackage};
+use quorate_proto::keys::{DerivationPath, ExtendedKey, HdError, PublicKeyPackage};
 use quorate_proto::{link::KeyRecord, v1};
 
 use crate::error::{Error, Fix};
@@ -29,11 +29,9 @@ pub struct PublicKey {
 /// A child of a threshold key: public values only.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Child {
-    root: PublicKey,
     scheme: &'static str,
     path: DerivationPath,
-    public_key: Vec<u8>,
-    chain_code: [u8; 32],
+    key: ExtendedKey,
 }
 
 impl PublicKey {
@@ -83,15 +81,10 @@ impl PublicKey {
     /// # Errors
     /// [`Fix::Malformed`] for the one index in 2^127 that has no child.
     pub fn child(&self, path: &DerivationPath) -> Result<Child, Error> {
-        let child =
-            self.package.derive(path).map_err(|e| malformed(&format_args!("path {path}: {e}")))?;
-        Ok(Child {
-            root: self.clone(),
-            scheme: self.scheme(),
-            path: path.clone(),
-            public_key: child.public_key,
-            chain_code: child.chain_code,
-        })
+        let key = ExtendedKey::root(&self.package);
+        let key = key.ok_or_else(|| malformed(&"the key has no children"))?;
+        let root = Child { scheme: self.scheme(), path: DerivationPath::default(), key };
+        root.child(path.indices())
     }
 
     /// Derives the address at a path for a chain such as `bitcoin:mainnet`.
@@ -132,7 +125,10 @@ impl Child {
     /// [`Fix::Malformed`] if the whole path is hardened or too deep, or as [`PublicKey::child`].
     pub fn child(&self, steps: &[u32]) -> Result<Self, Error> {
         let path = DerivationPath::new([self.path.indices(), steps].concat());
-        self.root.child(&path.map_err(|e| malformed(&e))?)
+        let path = path.map_err(|e| malformed(&e))?;
+        let key = DerivationPath::new(steps).and_then(|steps| self.key.derive(&steps));
+        let key = key.map_err(|e| malformed(&format_args!("path {path}: {e}")))?;
+        Ok(Self { scheme: self.scheme, path, key })
     }
 
     /// The derivation path from the threshold key.
@@ -145,13 +141,13 @@ impl Child {
     /// before the taproot tweak.
     #[must_use]
     pub fn public_key(&self) -> &[u8] {
-        &self.public_key
+        self.key.public_key()
     }
 
     /// The chain code, for deriving further from here.
     #[must_use]
     pub const fn chain_code(&self) -> &[u8; 32] {
-        &self.chain_code
+        self.key.chain_code()
     }
 
     /// The address on a chain such as `ethereum:1`.
@@ -159,7 +155,7 @@ impl Child {
     /// # Errors
     /// [`Fix::Malformed`] when the chain is unknown or does not support this scheme.
     pub fn address(&self, chain: &str) -> Result<String, Error> {
-        address::of(chain, self.scheme, &self.public_key)
+        address::of(chain, self.scheme, self.public_key())
             .map_err(|e| malformed(&format_args!("{chain}: {e}")))
     }
 
@@ -168,7 +164,7 @@ impl Child {
     pub fn addresses(&self) -> Vec<(&'static str, String)> {
         ["bitcoin:mainnet", "ethereum:1", "solana:mainnet"]
             .into_iter()
-            .filter_map(|chain| match address::of(chain, self.scheme, &self.public_key) {
+            .filter_map(|chain| match address::of(chain, self.scheme, self.public_key()) {
                 Ok(address) => Some((chain, address)),
                 Err(AddressError::Chain | AddressError::Key | AddressError::Scheme) => None,
             })
