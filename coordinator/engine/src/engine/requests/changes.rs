@@ -60,7 +60,9 @@ impl Requests {
                 self.live_records()
             };
             for batch in in_check_order(affected).chunks(CHECK_BATCH) {
-                join_all(batch.iter().map(|id| Arc::clone(&self).on_deadline(*id))).await;
+                // Each has a task of its own, so that a panic cannot end the later passes.
+                let evaluate = |id: &_| self.tasks.spawn(Arc::clone(&self).on_deadline(*id));
+                join_all(batch.iter().map(evaluate)).await;
             }
         }
     }
