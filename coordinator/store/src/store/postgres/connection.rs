@@ -21,10 +21,14 @@ pub(super) const WRITE_LOCK: i64 = 0x7175_6f72_6174_6531;
 /// Returns the settings of a transaction: its commit is durable, a stalled coordinator cannot block
 /// other writers for long, events record their author, and it may change transfers. They end with
 /// the transaction, because a pooler may then hand the server connection to another client.
+///
+/// A prepared statement keeps its plan. One that scans a small table would go on scanning it while a
+/// payout fills it, so scans are discouraged. Their cost would then make the server compile queries.
 pub(super) fn settings(number: i64) -> String {
     format!(
         "SET LOCAL synchronous_commit TO on; SET LOCAL statement_timeout TO '30s'; \
          SET LOCAL lock_timeout TO '20s'; SET LOCAL idle_in_transaction_session_timeout TO '10s'; \
+         SET LOCAL enable_seqscan TO off; SET LOCAL jit TO off; \
          SET LOCAL quorate.number TO {number}; SET LOCAL quorate.transfers TO 'on'; SET LOCAL quorate.closing TO 'on'"
     )
 }

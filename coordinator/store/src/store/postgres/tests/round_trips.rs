@@ -90,3 +90,20 @@ async fn the_payment_index_reads_many_requests_in_each_round_trip() {
     let round_trips = store.runner.write(gather).await.unwrap();
     assert!(round_trips < u64::from(PAYMENTS / 2), "{round_trips}");
 }
+
+#[tokio::test]
+async fn a_request_is_found_through_an_index_although_its_table_is_small() {
+    let Some(url) = database() else { return };
+    let store = Store::open_postgres(&postgres::address(&url, None).unwrap()).unwrap();
+    let id = store.submit(request(1), approve(1), Reach::Sign, 1).await.unwrap().record.id;
+    quorate_testkit::postgres::query(&url, "ANALYZE request");
+
+    let scans = store.runner.write(move |db| {
+        let sql = "SELECT seq_scan FROM pg_stat_xact_user_tables WHERE relname = 'request'";
+        let before = db.rows(sql, &[])?;
+        crate::store::steps::transfers::find(db, id)?;
+        Ok((before, db.rows(sql, &[])?))
+    });
+    let (before, after) = scans.await.unwrap();
+    assert_eq!(before, after);
+}
