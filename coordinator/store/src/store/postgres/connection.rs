@@ -18,22 +18,25 @@ use super::{
 /// The advisory lock held by the writing coordinator: `quorate1` in ASCII.
 pub(super) const WRITE_LOCK: i64 = 0x7175_6f72_6174_6531;
 
-/// Returns the settings of a transaction: its commit is durable, a stalled coordinator cannot block
-/// other writers for long, events record their author, and it may change transfers. They end with
-/// the transaction, because a pooler may then hand the server connection to another client.
+/// The settings of every transaction, under which a stalled coordinator cannot block others for long.
+/// They end with it, because a pooler may then hand the server connection to another client.
 ///
 /// A prepared statement keeps its plan. One that scans a small table would go on scanning it while a
 /// payout fills it, so scans are discouraged. Their cost would then make the server compile queries.
+const COMMON_SETTINGS: &str = "SET LOCAL statement_timeout TO '30s'; \
+     SET LOCAL idle_in_transaction_session_timeout TO '10s'; \
+     SET LOCAL enable_seqscan TO off; SET LOCAL jit TO off";
+
+/// Returns the settings of a transaction that writes: its commit is durable, events record their
+/// author, and it may change transfers.
 pub(super) fn settings(number: i64) -> String {
     format!(
-        "SET LOCAL synchronous_commit TO on; SET LOCAL statement_timeout TO '30s'; \
-         SET LOCAL lock_timeout TO '20s'; SET LOCAL idle_in_transaction_session_timeout TO '10s'; \
-         SET LOCAL enable_seqscan TO off; SET LOCAL jit TO off; \
+        "{COMMON_SETTINGS}; SET LOCAL synchronous_commit TO on; SET LOCAL lock_timeout TO '20s'; \
          SET LOCAL quorate.number TO {number}; SET LOCAL quorate.transfers TO 'on'; SET LOCAL quorate.closing TO 'on'"
     )
 }
 
-/// The deadline of each statement. It exceeds the `statement_timeout` of [`settings`].
+/// The deadline of each statement. It exceeds the `statement_timeout` of [`COMMON_SETTINGS`].
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(35);
 
 pub(super) fn failed(error: &CallError) -> StoreError {
@@ -94,12 +97,14 @@ impl Database for Server {
     }
 
     fn begin(&mut self, purpose: Purpose) -> Result<(), StoreError> {
-        let settings = settings(self.number);
         let begin = match purpose {
-            Purpose::Read => format!("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; {settings}"),
+            Purpose::Read => {
+                format!("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; {COMMON_SETTINGS}")
+            }
             // Each statement must see everything committed before the lock was acquired.
             Purpose::Write => format!(
-                "BEGIN ISOLATION LEVEL READ COMMITTED; {settings}; SELECT pg_advisory_xact_lock({WRITE_LOCK})"
+                "BEGIN ISOLATION LEVEL READ COMMITTED; {}; SELECT pg_advisory_xact_lock({WRITE_LOCK})",
+                settings(self.number)
             ),
         };
 

@@ -28,7 +28,8 @@ pub(super) fn normalise(hash: &str) -> String {
 
 /// Adds a hash, unless its request is archived.
 pub(super) fn record(db: &dyn Database, id: RequestId, hash: &str) -> Result<(), StoreError> {
-    let sql = "INSERT INTO request_hash (hash, request) SELECT ?, id FROM request WHERE id = ? AND archived_ms IS NULL \
-               ON CONFLICT DO NOTHING";
+    // Without `IS TRUE`, PostgreSQL may scan an index of all requests that are not archived.
+    let sql = "INSERT INTO request_hash (hash, request) SELECT ?, id FROM request \
+               WHERE id = ? AND (archived_ms IS NULL) IS TRUE ON CONFLICT DO NOTHING";
     db.change(sql, params![normalise(hash), id.as_bytes()])
 }

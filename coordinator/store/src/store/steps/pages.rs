@@ -4,7 +4,7 @@ use prost::Message as _;
 
 use super::{
     Database, StoreError, params,
-    requests::{COLUMNS, read_without_receipts},
+    requests::{COLUMNS, ask_approvals},
 };
 use crate::{
     state::State,
@@ -71,9 +71,13 @@ pub(super) fn page(db: &dyn Database, query: &Query) -> Result<Page, StoreError>
         let rows = db.rows(&sql, &values)?;
 
         let is_last_chunk = rows.len() < usize::from(CHUNK);
+        let mut asked = Vec::new();
         for mut row in rows {
-            let number = row.take_u64(12)?;
-            let record = read_without_receipts(db, row)?;
+            asked.push((row.take_u64(12)?, ask_approvals(db, row.take(0)?, row)?));
+        }
+
+        for (number, record) in asked {
+            let record = record.wait()?;
             let size = record.status.encoded_len();
             let is_too_large = last.is_some() && size > bytes_left;
             if is_too_large || page.requests.len() >= limit {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 pub(super) use self::{
     judging::{divide, weigh},
-    loading::{COLUMNS, ask_without_receipts, live, load, read_without_receipts},
+    loading::{COLUMNS, ask_approvals, ask_without_receipts, live, load},
     saving::{delete, save},
 };
 use super::{
@@ -328,7 +328,7 @@ fn ask_is_full(db: &dyn Database, bound: usize) -> Result<Deferred<'_, bool>, St
     Ok(row.and_then(move |row| Ok(row.ok_or(StoreError::NotFound)?.take_u64(0)? >= bound as u64)))
 }
 
-pub(super) fn add_receipt(
+pub(in crate::store) fn add_receipt(
     db: &dyn Database,
     id: RequestId,
     node: u16,
@@ -337,7 +337,7 @@ pub(super) fn add_receipt(
 ) -> Result<(), StoreError> {
     event_table::prefetch(db)?;
     let request = db.ask_row(
-        "SELECT 1 FROM request WHERE id = ? AND archived_ms IS NULL",
+        "SELECT 1 FROM request WHERE id = ? AND (archived_ms IS NULL) IS TRUE",
         params![id.as_bytes()],
     )?;
     let added = db.change_counted(

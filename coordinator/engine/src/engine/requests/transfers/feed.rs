@@ -26,6 +26,9 @@ mod stalls;
 /// Interval for updating the metrics, and for finding changes of which no notification came.
 const INTERVAL: Duration = Duration::from_secs(2);
 
+/// The longest time without a count of the open transfers, in milliseconds. Some age out unchanged.
+const RECOUNT_MS: u64 = 60_000;
+
 const OPEN: MetricDescriptor =
     MetricDescriptor::gauge("transfers_open", "Transfers that have not ended, by state");
 const OLDEST: MetricDescriptor = MetricDescriptor::gauge(
@@ -49,6 +52,8 @@ pub(in crate::engine::requests) struct TransferFeed {
     /// Wakes the subscribers to one transfer.
     watchers: Mutex<BTreeMap<RequestId, watch::Sender<()>>>,
     open: Mutex<Vec<OpenCount>>,
+    /// The change counter and the period of [`RECOUNT_MS`] at which `open` was read.
+    counted_at: Mutex<(u64, u64)>,
     /// The oldest unmined transfer of each wallet, with the time since which its queue has stalled.
     heads: Mutex<BTreeMap<String, QueueHead>>,
     ended: Tally<TransferState>,
@@ -100,13 +105,6 @@ impl Requests {
     /// Handles the changes after `since`, and returns the new counter. A tick of the interval also
     /// updates the metrics.
     async fn apply_changes(&self, since: u64, is_tick: bool) -> Result<u64, StoreError> {
-        if is_tick {
-            self.feed.watchers.lock().retain(|_, watcher| !watcher.is_closed());
-            let open = self.transfers.open_counts(clock::now_ms()).await?;
-            *self.feed.open.lock() = open;
-            self.update_stalls().await?;
-        }
-
         let list = self.transfers.changes(since).await?;
         for change in &list.changes {
             self.apply_change(change).await;
@@ -114,7 +112,29 @@ impl Requests {
         if !list.changes.is_empty() {
             self.feed.any.send_replace(());
         }
+
+        if is_tick {
+            self.feed.watchers.lock().retain(|_, watcher| !watcher.is_closed());
+            if let Err(error) = self.count_open(list.as_of).await {
+                log::debug!(%error, "failed to count the open transfers; will retry");
+            }
+        }
         Ok(list.as_of)
+    }
+
+    /// Updates the metrics, which reads every open transfer, unless none has changed.
+    async fn count_open(&self, change_counter: u64) -> Result<(), StoreError> {
+        let now_ms = clock::now_ms();
+        let current = (change_counter, now_ms / RECOUNT_MS);
+        if *self.feed.counted_at.lock() == current {
+            return Ok(());
+        }
+
+        let open = self.transfers.open_counts(now_ms).await?;
+        *self.feed.open.lock() = open;
+        self.update_stalls().await?;
+        *self.feed.counted_at.lock() = current;
+        Ok(())
     }
 
     async fn apply_change(&self, change: &Change) {

@@ -17,7 +17,7 @@ use crate::{
         Decision, Judge, Judgement, Move, NewRequest, Reach, RequestId, Store, postgres,
         search::{KeyFinder, LastPolicy},
         sql::Database,
-        steps::search::index,
+        steps::{self, search::index},
     },
 };
 
@@ -101,9 +101,33 @@ async fn a_request_is_found_through_an_index_although_its_table_is_small() {
     let scans = store.runner.write(move |db| {
         let sql = "SELECT seq_scan FROM pg_stat_xact_user_tables WHERE relname = 'request'";
         let before = db.rows(sql, &[])?;
-        crate::store::steps::transfers::find(db, id)?;
+        steps::transfers::find(db, id)?;
         Ok((before, db.rows(sql, &[])?))
     });
     let (before, after) = scans.await.unwrap();
     assert_eq!(before, after);
+}
+
+/// The server plans a statement once, while its tables may still be empty.
+#[tokio::test]
+async fn lookups_do_not_read_the_other_requests() {
+    let Some(url) = database() else { return };
+    let store = Store::open_postgres(&postgres::address(&url, None).unwrap()).unwrap();
+    let submit = |number| store.submit(request(number), approve(number), Reach::Sign, 1);
+    let rows_read = || {
+        store.runner.write(|db| {
+            let sql = "SELECT idx_tup_fetch + seq_tup_read FROM pg_stat_xact_user_tables WHERE relname = 'request'";
+            let count = || db.row(sql, &[])?.unwrap().take_u64(0);
+            db.run("SET LOCAL plan_cache_mode TO force_generic_plan")?;
+            let before = count()?;
+            steps::requests::add_receipt(db, request(0).id, 1, &Vec::new().into(), 1)?;
+            steps::transfers::lists::changes(db, 0)?;
+            Ok(count()? - before)
+        })
+    };
+
+    submit(0).await.unwrap();
+    let few = rows_read().await.unwrap();
+    try_join_all((1..=50).map(submit)).await.unwrap();
+    assert!(rows_read().await.unwrap() <= few);
 }

@@ -49,13 +49,14 @@ fn ask_row(db: &dyn Database, id: RequestId) -> Result<Deferred<'_, RequestRow>,
     }))
 }
 
-/// Reads a row of [`COLUMNS`] and the approvals of its request.
-pub(in crate::store::steps) fn read_without_receipts(
+/// Queues the read of the approvals that complete a row of [`COLUMNS`], without its receipts.
+pub(in crate::store::steps) fn ask_approvals(
     db: &dyn Database,
-    mut row: sql::Row,
-) -> Result<Record, StoreError> {
-    let id: RequestId = row.take(0)?;
-    decode(id, row, db.rows(APPROVALS, params![id.as_bytes()])?)
+    id: RequestId,
+    row: sql::Row,
+) -> Result<Deferred<'_, Record>, StoreError> {
+    let approvals = db.ask(APPROVALS, params![id.as_bytes()])?;
+    Ok(approvals.and_then(move |approvals| decode(id, row, approvals)))
 }
 
 fn decode(
@@ -110,11 +111,15 @@ pub(in crate::store::steps) fn live(db: &dyn Database) -> Result<Vec<Record>, St
     let sql = format!(
         "SELECT {COLUMNS} FROM request WHERE state IN ('announced', 'approved', 'reserved', 'signing') ORDER BY rowid"
     );
+    let mut asked = Vec::new();
+    for mut row in db.rows(&sql, params![])? {
+        let id: RequestId = row.take(0)?;
+        asked.push((ask_approvals(db, id, row)?, ask_receipts(db, id)?));
+    }
+
     let mut records = Vec::new();
-    for row in db.rows(&sql, params![])? {
-        let mut record = read_without_receipts(db, row)?;
-        record.receipts = ask_receipts(db, record.id)?.wait()?;
-        records.push(record);
+    for (record, receipts) in asked {
+        records.push(Record { receipts: receipts.wait()?, ..record.wait()? });
     }
     Ok(records)
 }

@@ -33,7 +33,7 @@ const READ_AHEAD: usize = 16;
 /// attempt or retry of a transfer. A transfer already has the hashes of its attempts.
 const REQUEST: &str = "SELECT rowid, created_ms, initiator, idempotency_key, signed_intent, detail, \
      (SELECT count(*) FROM request_conflict WHERE request_conflict.request = ?1) \
-     FROM request WHERE id = ?1 AND archived_ms IS NULL \
+     FROM request WHERE id = ?1 AND (archived_ms IS NULL) IS TRUE \
      AND NOT EXISTS (SELECT 1 FROM transfer_link WHERE linked = ?1)";
 
 /// The part of a request that the index lacks.

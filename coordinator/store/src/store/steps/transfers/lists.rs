@@ -98,7 +98,11 @@ pub(in crate::store) fn list(
     // One more row shows whether there is a next page.
     let limit = bounds.limit.saturating_add(1);
 
-    let mut conditions = vec!["number < ?"];
+    // PostgreSQL has no index hints, and would read the transfers in order until it finds the ids.
+    let index = index_for(filter);
+    let number = if index.is_empty() { "number + 0" } else { "number" };
+    let is_before = format!("{number} < ?");
+    let mut conditions = vec![is_before.as_str()];
     let mut values = vec![before.param()];
     if filter.is_open {
         conditions.push(OPEN);
@@ -128,10 +132,9 @@ pub(in crate::store) fn list(
     }
     values.push(limit.param());
 
-    let index = index_for(filter);
     let conditions = conditions.join(" AND ");
     let sql = format!(
-        "SELECT id, number, wallet FROM transfer {index} WHERE {conditions} ORDER BY number DESC LIMIT ?"
+        "SELECT id, number, wallet FROM transfer {index} WHERE {conditions} ORDER BY {number} DESC LIMIT ?"
     );
     page(db, db.rows(&sql, &values)?, PageKind::List, bounds)
 }
@@ -277,21 +280,19 @@ fn status_size(transfer: &TransferRecord) -> usize {
     links.map(|link| link.status.encoded_len()).chain(own).fold(0, usize::saturating_add)
 }
 
-/// Selects the transfers that changed after the counter `?1`, each with the state of its request.
-/// The second `SELECT` adds their retries. Its `CROSS JOIN` makes SQLite begin with the few changed
-/// transfers.
+/// Selects the transfers that changed after the counter `?1`, each with the state of its request and
+/// the number of its retries. With a join, PostgreSQL may read all requests.
 ///
 /// `ended_as` is the transfer's state if it ended after that counter, so that a later change does
 /// not report its end again. For a transfer that has not ended, it means nothing.
-const CHANGES: &str = "SELECT transfer.id, request.state, \
-     CASE WHEN closes_ms > ?1 THEN transfer.state END AS ended_as \
-     FROM transfer INDEXED BY transfer_changed JOIN request ON request.id = transfer.id \
-     WHERE changed > ?1 \
-     UNION ALL \
-     SELECT linked, request.state, NULL \
-     FROM transfer INDEXED BY transfer_changed CROSS JOIN transfer_link CROSS JOIN request \
-     WHERE changed > ?1 AND transfer_link.transfer = transfer.id AND is_retry = 1 \
-     AND request.id = linked";
+const CHANGES: &str = "SELECT id, (SELECT state FROM request WHERE request.id = transfer.id), \
+     CASE WHEN closes_ms > ?1 THEN state END AS ended_as, \
+     (SELECT count(*) FROM transfer_link WHERE transfer_link.transfer = transfer.id AND is_retry = 1) \
+     FROM transfer INDEXED BY transfer_changed WHERE changed > ?1";
+
+/// Selects the retries of a transfer, with the first three columns of [`CHANGES`].
+const RETRIES: &str = "SELECT linked, (SELECT state FROM request WHERE request.id = linked), \
+     CAST(NULL AS TEXT) FROM transfer_link WHERE transfer = ? AND is_retry = 1";
 
 pub(in crate::store) fn changes(db: &dyn Database, since: u64) -> Result<ChangeList, StoreError> {
     let mut list = ChangeList { changes: Vec::new(), as_of: change_counter(db)? };
@@ -300,15 +301,27 @@ pub(in crate::store) fn changes(db: &dyn Database, since: u64) -> Result<ChangeL
     }
 
     for mut row in db.rows(CHANGES, params![clamped(since)])? {
-        let request_state = State::parse(&row.take::<String>(1)?);
-        let state = row.take::<Option<String>>(2)?.and_then(|name| TransferState::parse(&name));
-        list.changes.push(Change {
-            id: row.take(0)?,
-            is_request_final: request_state.is_some_and(State::is_final),
-            ended_as: state.filter(|state| state.is_terminal()),
-        });
+        let has_retries: bool = row.take(3)?;
+        let change = read_change(row)?;
+        let id = change.id;
+        list.changes.push(change);
+        if has_retries {
+            for retry in db.rows(RETRIES, params![id.as_bytes()])? {
+                list.changes.push(read_change(retry)?);
+            }
+        }
     }
     Ok(list)
+}
+
+fn read_change(mut row: Row) -> Result<Change, StoreError> {
+    let request_state = row.take::<Option<String>>(1)?.and_then(|name| State::parse(&name));
+    let state = row.take::<Option<String>>(2)?.and_then(|name| TransferState::parse(&name));
+    Ok(Change {
+        id: row.take(0)?,
+        is_request_final: request_state.is_some_and(State::is_final),
+        ended_as: state.filter(|state| state.is_terminal()),
+    })
 }
 
 /// Returns each wallet's oldest transfer that is approved and not yet in a block.
