@@ -86,9 +86,7 @@ FULL = Load(
     block_seconds=12,
     windows=(64, 256),
 )
-SMOKE = Load(
-    runs=1, in_flight=4, seconds=1, sequential=2, transfers=3, on_sqlite=8, in_blocks=4, block_seconds=1, windows=(2,)
-)
+SMOKE = Load(runs=1, in_flight=4, seconds=1, sequential=2, transfers=3, on_sqlite=8, in_blocks=4, block_seconds=1, windows=(2,))
 
 
 class Distance:
@@ -113,9 +111,7 @@ class Distance:
 class Deployment(TrialCluster):
     """A cluster on SQLite, or with a distant PostgreSQL, a relayer and a watcher. Clients are beside the coordinator."""
 
-    def __init__(
-        self, program: str, cleanup: ExitStack, load: Load, has_postgres: bool, distance: Distance | None = None
-    ) -> None:
+    def __init__(self, program: str, cleanup: ExitStack, load: Load, has_postgres: bool, distance: Distance | None = None) -> None:
         self.database = start_database(cleanup) if has_postgres else None
         url = self.database and f"postgres://quorate@127.0.0.1:{self.database.port}/quorate?sslmode=disable"
         super().__init__(program, cleanup, f"--postgres {url}" if url else "")
@@ -265,10 +261,7 @@ def medians_in_turns(cases: dict[str, Callable[[], Sample]], runs: int, pause: f
             sample = case()
             print(f"run {run}: {name}: {sample['per second']:.1f} a second", file=sys.stderr)
             samples[name].append(sample)
-    return {
-        name: {metric: statistics.median(sample[metric] for sample in taken) for metric in taken[0]}
-        for name, taken in samples.items()
-    }
+    return {name: {metric: statistics.median(sample[metric] for sample in taken) for metric in taken[0]} for name, taken in samples.items()}
 
 
 def measure(program: str, is_smoke: bool) -> dict[str, Any]:

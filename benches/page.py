@@ -75,8 +75,8 @@ def service_headline(sections: Sections) -> str:
 
 def deployment_headline(sections: Sections) -> str:
     cases = sections["deployment"]["cases"]
-    rates = " or ".join(f"{cases[name]['per second']:,.0f}" for name in ["ecdsa busy", "ed25519 busy"])
-    return f"With PostgreSQL {DATABASE_MS} ms and nodes {NODES_MS} ms away: {rates}."
+    rate = number(cases["transfer busy"]["per second"])
+    return f"With a watcher, PostgreSQL {DATABASE_MS} ms and nodes {NODES_MS} ms away, it pays {rate} relayed transfers a second."
 
 
 def ecdsa(sections: Sections) -> str:
@@ -226,10 +226,9 @@ def payments(sections: Sections) -> str:
 def deployment(sections: Sections) -> str:
     results = sections["deployment"]
     load = results["load"]
-    added = results["added_ms"]
     text = (
-        f"Figures are medians of {load['runs']} runs. Without load, the proxies added "
-        f"{duration(added['database'])} and {duration(added['nodes'])}."
+        f"Figures are medians of {load['runs']} runs, in which the nodes' {results['delays']} were delayed. "
+        f"Without load, the database's proxy added {duration(results['added_ms'])}."
     )
 
     titles = {}
