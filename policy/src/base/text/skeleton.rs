@@ -2,12 +2,6 @@
 
 use unicode_security::skeleton;
 
-/// Returns a label's skeleton in a form that differs from the appearance of every address, so that
-/// one index can hold both.
-pub(crate) fn label_appearance(label: &str) -> String {
-    format!("label {}", label_skeleton(label))
-}
-
 /// Returns a key that is equal for labels that look alike: their skeleton (UTS 39, section 4),
 /// ignoring case and spaces.
 #[must_use]

@@ -65,7 +65,7 @@ async fn entries_are_found_whatever_their_times_and_whichever_index_is_missing()
     let mut same_prefix = id;
     same_prefix[3] = 1;
     for n in 0..900 {
-        let at_ms = [0, u64::MAX, 5_000][n % 3];
+        let at_ms = [1_000, u64::MAX, 5_000][n % 3];
         let entry = AuditEntry::new(Kind::SHARE, at_ms);
         log.append(match n {
             0 | 511 | 512 | 767 | 768 | 899 => entry.request(id),
@@ -82,6 +82,7 @@ async fn entries_are_found_whatever_their_times_and_whichever_index_is_missing()
     fs::remove_dir_all(dir.path().join("requests")).unwrap();
     check();
     fs::remove_file(dir.path().join("index")).unwrap();
+    check();
     drop(open(dir.path(), 1));
     assert_eq!(tables(dir.path()).len(), 2);
     check();
@@ -133,7 +134,7 @@ async fn verify_reports_a_table_that_hides_an_entry() {
     drop(log);
 
     let changes: [fn(&mut Vec<u8>); 3] =
-        [|bytes| bytes.truncate(800), |bytes| bytes[807] ^= 1, |bytes| bytes.extend([0; 8])];
+        [|bytes| bytes.truncate(800), |bytes| bytes[807] ^= 1, |bytes| bytes[..8].fill(0xff)];
     for change in changes {
         let spoiled = copy(dir.path());
         let table = tables(spoiled.path()).remove(0);

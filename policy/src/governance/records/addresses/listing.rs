@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use super::record::{check_entries, named_list};
 use super::text::parse_id;
-use super::warnings::appearances;
 use super::{AddressBookError, EntryWarning, warnings};
 use crate::base::id::PersonId;
 use crate::base::moment::Moment;
@@ -261,16 +260,14 @@ impl RecordSet {
     }
 
     /// Compares new entries with the policy's allow-list and with all entries that are in force or
-    /// waiting. Of those, it reads only the ones that look like a new entry.
+    /// waiting. Takes linear time.
     #[must_use]
     pub fn address_warnings(&self, new: &[AddressListEntry], now: &Moment) -> Vec<EntryWarning> {
         let allow_list =
             self.in_force(now).into_iter().flat_map(|policy| policy.document().addresses());
-        let keys = new.iter().flat_map(|entry| appearances(entry.recipient.address, &entry.label));
-        let alike = BTreeSet::from_iter(keys)
-            .into_iter()
-            .flat_map(|(_, key)| self.address_index().live_with_appearance(&key))
-            .map(|found| (found.entry.recipient.address, found.entry.label.as_str()));
-        warnings(new, allow_list.map(|entry| (entry.to, entry.label.as_str())).chain(alike))
+        let index = self.address_index();
+        let live = index.entries().filter(|found| index.is_live(*found));
+        let live = live.map(|found| (found.entry.recipient.address, found.entry.label.as_str()));
+        warnings(new, allow_list.map(|entry| (entry.to, entry.label.as_str())).chain(live))
     }
 }

@@ -4,7 +4,7 @@ use core::fmt;
 use std::collections::BTreeMap;
 
 use crate::base::text::appearance::appearance;
-use crate::base::text::skeleton::label_appearance;
+use crate::base::text::skeleton::label_skeleton;
 use crate::chains::types::Address;
 use crate::rules::document::address_book::entry::{AddressListEntry, Quoted};
 
@@ -53,10 +53,10 @@ impl fmt::Display for EntryWarning {
 }
 
 /// Returns the values that are equal for entries that look alike.
-pub(super) fn appearances(address: Address, label: &str) -> [(WarningKind, String); 2] {
+fn appearances(address: Address, label: &str) -> [(WarningKind, String); 2] {
     [
         (WarningKind::SimilarAddress, appearance(&address.to_string())),
-        (WarningKind::SimilarLabel, label_appearance(label)),
+        (WarningKind::SimilarLabel, label_skeleton(label)),
     ]
 }
 

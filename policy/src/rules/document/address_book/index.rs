@@ -17,8 +17,6 @@ use crate::base::id::PersonId;
 use crate::base::moment::Moment;
 use crate::base::record_id::RecordId;
 use crate::base::text::appearance::appearance;
-#[cfg(not(quorate_node_only))]
-use crate::base::text::skeleton::label_appearance;
 use crate::chains::types::{Address, Asset, Chain};
 use crate::chains::{token_accounts, token_address};
 use crate::rules::document::address_list::{AddressList, ListId};
@@ -151,8 +149,8 @@ pub(crate) struct AddressIndex {
     /// The owners of token accounts, by the account's fingerprint. `None` is never stored; it is
     /// the lower bound of range queries.
     owners: BTreeSet<([u8; 8], Option<Address>)>,
-    /// The [`appearance`] of each entry's address and that of its label, then the positions of its
-    /// addition and of the entry in it.
+    /// The [`appearance`] of each entry's address, then the positions of its addition and of the
+    /// entry in it.
     appearances: BTreeSet<(String, usize, usize)>,
 }
 
@@ -167,15 +165,12 @@ impl AddressIndex {
 
         let Addition { header, entries, .. } = &accepted.addition;
         let list = self.lists.entry(header.list.clone()).or_default();
-        for (index, entry) in entries.iter().enumerate() {
-            let AddressListEntry { recipient, assets, .. } = entry;
+        for (index, AddressListEntry { recipient, assets, .. }) in entries.iter().enumerate() {
             let key = (recipient.address, recipient.tag.as_deref().map(Arc::from), position, index);
             for asset in assets {
                 list.entries.entry((recipient.chain, *asset)).or_default().insert(key.clone());
             }
             self.appearances.insert((appearance(&recipient.address.to_string()), position, index));
-            #[cfg(not(quorate_node_only))]
-            self.appearances.insert((label_appearance(&entry.label), position, index));
         }
 
         self.owners.extend(accounts.iter().filter_map(|account| {
@@ -337,7 +332,7 @@ impl AddressIndex {
         same.filter_map(|key| self.entry_at(key)).filter(|found| self.is_live(*found))
     }
 
-    /// Returns the entries, in force or waiting, whose address or label has this appearance.
+    /// Returns the entries, in force or waiting, whose address has this [`appearance`].
     #[cfg(not(quorate_node_only))]
     pub(crate) fn live_with_appearance(&self, wanted: &str) -> Vec<FoundEntry<'_>> {
         let from = self.appearances.range((wanted.to_owned(), 0, 0)..);
