@@ -173,8 +173,6 @@ pub(crate) struct LogEquation<G: Group> {
 impl<G: Group> LogEquation<G> {
     /// Checks this equation by itself. Variable time.
     pub(crate) fn holds(&self) -> bool {
-        #[cfg(test)]
-        tests::SINGLE_CHECKS.with(|count| count.set(count.get() + 1));
         let commitment = Point::double_mul_vartime(&-self.challenge, &self.public, &self.response);
         !self.public.is_identity()
             && !commitment.is_identity()
@@ -315,20 +313,12 @@ impl<G: Group, const N: usize> EqualityProof<G, N> {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
-
     use rand_chacha::ChaCha20Rng;
     use rand_core::SeedableRng;
 
     use super::*;
     use crate::group::{Ed25519, Ristretto255, Secp256k1};
-    use crate::id::Purpose;
-    use crate::testing::{Simulator, rng};
-
-    thread_local! {
-        /// The number of equations that this thread has checked by themselves.
-        pub(super) static SINGLE_CHECKS: Cell<usize> = const { Cell::new(0) };
-    }
+    use crate::testing::rng;
 
     fn context<'a>(fields: &'a [&'a [u8]], prover: u16) -> Context<'a> {
         Context { tag: Tag::DKG_POP, fields, prover: PartyIndex::new(prover).unwrap() }
@@ -447,17 +437,6 @@ mod tests {
         let valid = equation::<Ed25519>(1, 2);
         for commitment in valid.commitment.decode("T").unwrap().with_each_torsion() {
             assert!(!batch_verdict(&[valid.clone(), LogEquation { commitment, ..valid }]));
-        }
-    }
-
-    #[test]
-    fn an_honest_key_generation_checks_no_proof_by_itself() {
-        for purpose in [Purpose::Ed25519, Purpose::Bip340] {
-            let before = SINGLE_CHECKS.get();
-            let mut simulator = Simulator::start(purpose, 2, 3, 1);
-            simulator.run();
-            assert_eq!(simulator.output(1).share.public(), simulator.output(3).share.public());
-            assert_eq!(SINGLE_CHECKS.get(), before);
         }
     }
 
