@@ -172,9 +172,9 @@ make_tree() {
   # Operators' Prometheus configurations refer to these installed paths.
   install -D -m 644 -t "$share/quorate/ops/prometheus" "$source"/deploy/prometheus/*.yml
   install -D -m 644 -t "$share/quorate/ops/grafana" "$source"/deploy/grafana/*.json
-  "$native" completion bash >"$share/bash-completion/completions/quorate"
-  "$native" completion zsh >"$share/zsh/site-functions/_quorate"
-  "$native" completion fish >"$share/fish/vendor_completions.d/quorate.fish"
+  "$native" setup completion bash >"$share/bash-completion/completions/quorate"
+  "$native" setup completion zsh >"$share/zsh/site-functions/_quorate"
+  "$native" setup completion fish >"$share/fish/vendor_completions.d/quorate.fish"
   "$native" setup manual --out "$share/man/man1" >/dev/null
   gzip -9n "$share"/man/man1/*.1
   find "$1" -type f -exec chmod 644 {} +

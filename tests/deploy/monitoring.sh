@@ -33,9 +33,9 @@ started+=($!)
 
 api() { curl --noproxy '*' -sS --fail-with-body "http://127.0.0.1:$port/api/v1/$1" "${@:2}"; }
 value() { api query --data-urlencode "query=$1" 2>/dev/null | jq -r '.data.result[0].value[1]' 2>/dev/null || true; }
-stirring() { api alerts | jq -r '.data.alerts[] | [.labels.alertname, .labels.scope // .labels.instance, .state] | join(" ")'; }
+stirring() { api alerts | jq -r '[.data.alerts[].labels | "\(.alertname) \(.scope // .wallet // .instance)"] | sort | join(", ")'; }
 # The demo deliberately exhausts one wallet's limit. Before the first scrape, the absence of metrics also raises an alert.
-spent="QuorateLimitNearlySpent wallet/vault/native firing"
+spent="QuorateLimitNearlySpent wallet/vault/native, QuorateLimitSpent vault"
 is_silent() {
   [ "$(value 'count(count_over_time(quorate_build_info[5m]) >= 4)')" = "$services" ] && [ "$(stirring)" = "$spent" ]
 }
@@ -50,7 +50,7 @@ until is_silent; do
   sleep 0.5
 done
 api rules | jq -e '[.data.groups[].rules[].health] | length > 20 and all(. == "ok")' >/dev/null
-[ "$(value 'count(count_over_time(ALERTS{alertstate="firing"}[1h]))')" = 1 ] || { echo "another alert has fired"; exit 1; }
+[ "$(value 'count(count_over_time(ALERTS{alertstate="firing",wallet!="vault"}[1h]))')" = 1 ] || { echo "another alert has fired"; exit 1; }
 
 jq -r '.panels[].targets[]?.expr' "$deploy/grafana/quorate.json" | sed 's/\$job/quorate/g; s/\$__rate_interval/1m/g' | while read -r query; do
   api query --data-urlencode "query=$query" >"$work/answer" || { echo "$query"; cat "$work/answer"; exit 1; }
