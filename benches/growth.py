@@ -284,6 +284,8 @@ def over_budget(cluster: MeteredCluster, load: Load) -> Rows:
     require_waiting(cluster, load.over_budget)
     cluster.settle()
 
+    # The passes that follow the last transfer's arrival are no idle work.
+    time.sleep(1.5 * load.idle_seconds)
     seconds = cluster.times(partial(time.sleep, load.idle_seconds)).coordinator
     yield f"Idle with {load.over_budget:,} transfers over a budget: coordinator, ms a second", 1000 * seconds / load.idle_seconds
 
