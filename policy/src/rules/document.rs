@@ -2,8 +2,8 @@
 //!
 //! # Semantics
 //! * Nothing is allowed unless a rule allows it. A matching `deny` rule always wins.
-//! * Every transfer of a transaction needs a matching `allow` rule. The limits, approvals, delays
-//!   and expiries of *all* matching rules apply together, so the strictest of each kind decides.
+//! * Every transfer of a transaction needs a matching `allow` rule. The limits, approvals, delays,
+//!   hours and expiries of *all* matching rules apply together, so the strictest of each kind decides.
 //! * Limits count all outgoing funds, whichever rule allowed them, including the maximum fee.
 //! * Windows slide in 60 steps; the step that contains the window's start counts in full (see
 //!   [`crate::ledger`]).
@@ -31,6 +31,7 @@ pub mod children;
 mod defence;
 pub(super) mod gate_answer;
 mod group;
+pub mod hours;
 #[cfg(feature = "passkey")]
 #[cfg(not(quorate_node_only))]
 pub mod incomplete;

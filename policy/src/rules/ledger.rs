@@ -144,6 +144,14 @@ pub trait LedgerView {
         None
     }
 
+    /// Returns whether this party has released a share, or for the coordinator a signature, for
+    /// another request with these conflict keys: an attempt of the same rounds, or the request that
+    /// [`earlier`](Self::earlier) returns. For a transfer, `uses` is empty and the question is about
+    /// its current round. A fee bump of a signed payment need not wait for a rule's hours.
+    fn has_signed(&self, _uses: &[ConflictKey]) -> bool {
+        false
+    }
+
     /// Returns the time that has certainly been reached at `now_ms`, for a party whose clock may
     /// have been set ahead. Allow-list cool-offs are compared with it.
     fn reached(&self, now_ms: u64) -> u64 {

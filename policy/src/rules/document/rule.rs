@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::address_list::read_reference;
 use super::group::{GroupMembers, initiator_group, read_initiators};
+use super::hours::read::read_hours;
 use super::notation::{AmountContext, only, read_amount};
 use super::target::{RuleTarget, add_transfers};
 use super::typed::{parse_type, read_fields};
@@ -120,7 +121,7 @@ pub(super) fn read_rule(
         table.optional("transfers", problems, |v, p| add_transfers(v, matches.as_mut()?, p));
 
     let denies = effect == Some(Effect::Deny);
-    for key in ["limits", "require", "delay", "delay_from", "expires", "acknowledgements"] {
+    for key in ["limits", "require", "delay", "delay_from", "expires", "hours", "acknowledgements"] {
         if denies && let Some(found) = table.take(key) {
             found.fault::<()>(
                 "a deny rule always denies; this key belongs to allow rules",
@@ -141,6 +142,12 @@ pub(super) fn read_rule(
         v.parsed(p, DelayStart::parse)
     });
     let expires = table.optional("expires", problems, |v, p| v.parsed(p, Period::parse));
+    let hours = table.optional("hours", problems, |v, p| {
+        if !has_safe_meanings {
+            return v.fault("hours need schema 4; run `quorate policy upgrade` first", p);
+        }
+        read_hours(v, p)
+    });
     // `relayer::read_acknowledgements` reads this key, from which `is_strict` is set afterwards.
     if let Some(found) = table.take("acknowledgements")
         && has_safe_meanings
@@ -174,6 +181,7 @@ pub(super) fn read_rule(
         delay,
         delay_from: delay_from.unwrap_or(default_start),
         expires: expires?,
+        hours: hours?,
         is_strict: false,
     };
 

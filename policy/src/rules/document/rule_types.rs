@@ -1,12 +1,13 @@
 //! A rule of the policy, and the criteria by which it selects transfers.
 //!
 //! A decoder splits a transaction into *transfers*, each a movement of one asset or one call. A
-//! rule's *criteria* select transfers. Its *conditions* (limits, approvals, delay and expiry) apply
-//! to every request that has such a transfer.
+//! rule's *criteria* select transfers. Its *conditions* (limits, approvals, delay, hours and expiry)
+//! apply to every request that has such a transfer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::address_list::ListId;
+use super::hours::Hours;
 use super::target::RuleTarget;
 use super::{Allowed, Effect, Limit, Requirement};
 use crate::base::amount::Amount;
@@ -38,6 +39,8 @@ pub struct Rule {
     pub(crate) delay_from: DelayStart,
     /// The time after first seeing the request from which a node no longer signs.
     pub expires: Option<Period>,
+    /// The days and times outside which a request waits.
+    pub hours: Option<Hours>,
     /// Whether the rule has `acknowledgements = "strict"`, which raises the number of nodes that
     /// must record a relayer's transaction before it is signed.
     pub is_strict: bool,
@@ -85,6 +88,7 @@ impl Rule {
             delay: Period::ZERO,
             delay_from: DelayStart::Submission,
             expires: None,
+            hours: None,
             is_strict: false,
         }
     }
