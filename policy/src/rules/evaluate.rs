@@ -13,7 +13,7 @@
 //!    `above` the approvals do not meet;
 //! 5. applies or awaits the risk gate's answer, then verifies the approvals and counts distinct
 //!    approvers other than the initiator; one rejection denies;
-//! 6. applies the longest delay and the shortest expiry.
+//! 6. applies the longest delay, the hours of every matching rule and the shortest expiry.
 //!
 //! A fee bump inherits the approvals and first-seen time of the request that it replaces, up to the
 //! wallet's `max_replacement_fee`. If a Solana message was submitted without a blockhash, that is
@@ -46,6 +46,7 @@ pub mod entry;
 pub mod explanation;
 pub(crate) mod explicit;
 mod gate;
+mod hours;
 mod late;
 mod limits;
 mod lists;
@@ -188,7 +189,7 @@ pub struct Needs {
     pub reasons: Vec<Reason>,
     /// The groups that still lack approvals.
     pub groups: Vec<Missing>,
-    /// The end of the longest delay, in Unix milliseconds.
+    /// The end of the longest delay, or the next opening of its hours, in Unix milliseconds.
     pub not_before_ms: u64,
     /// The expiry, in Unix milliseconds.
     pub expires_ms: u64,
@@ -339,6 +340,13 @@ impl Approved {
     pub const fn expires_ms(&self) -> u64 {
         self.pass.expires_ms
     }
+
+    /// The end of the hours in which it was approved, in Unix milliseconds; `None` if no hours
+    /// apply to it.
+    #[must_use]
+    pub const fn closes_ms(&self) -> Option<u64> {
+        self.pass.closes_ms
+    }
 }
 
 /// Evaluates a request.
@@ -378,6 +386,7 @@ struct Pass {
     chain: Chain,
     path: Vec<u32>,
     expires_ms: u64,
+    closes_ms: Option<u64>,
     demands: Vec<LimitDemand>,
     raw_digest: [u8; 32],
     /// The transaction with its late blockhash, if it differs from the intent's.
@@ -403,6 +412,7 @@ impl Pass {
             chain: wallet.chain,
             path,
             expires_ms,
+            closes_ms: None,
             demands: Vec::new(),
             raw_digest: signed.intent().raw_digest(),
             completed: None,

@@ -5,6 +5,7 @@ pub mod budgets;
 mod calls;
 mod credentials;
 pub mod defaults;
+mod hours;
 pub mod limits;
 pub mod overlaps;
 pub mod semantics;
@@ -20,6 +21,7 @@ pub use self::credentials::{Advice, credentials};
 use crate::base::id::{GroupId, PrincipalId, RuleId};
 use crate::chains::types::{Asset, Chain, Family, Kind};
 use crate::governance::classify::rule_contains;
+use crate::rules::document::budget::intersects;
 use crate::rules::document::relayer::{relayer_of, relayers};
 use crate::rules::document::{
     AddressEntry, Destinations, Document, Effect, Gate, Match, Requirement, Rule, Scope, Wallet,
@@ -61,6 +63,8 @@ pub enum Lint {
     DelayWithoutApprovals,
     /// A group that no rule and no governance clause names.
     GroupUnused,
+    /// A rule's hours do not follow its time zone, never open, or outlast its requests.
+    Hours,
     /// The document names no quota holders, so every node in the cluster file is one.
     KeepersUnnamed,
     /// The effective size of a limit that nodes share.
@@ -169,6 +173,7 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
         if rule.effect == Effect::Allow {
             limits::check(document, rule, &mut report);
             calls::check(document, rule, &mut report);
+            hours::check(document, rule, &mut report);
             lint_approvals(document, rule, &mut report);
             if let Some(nodes) = nodes {
                 warnings.extend(limits::shares(document, rule, nodes));
@@ -190,7 +195,7 @@ pub fn waits_on_solana(document: &Document) -> Option<Warning> {
     let waits = |rule: &&Rule| {
         let on_solana = |wallet: &&Wallet| wallet.chain.family() == Family::Solana;
         rule.effect == Effect::Allow
-            && (!rule.require.is_empty() || rule.delay.as_ms() > 0)
+            && (!rule.require.is_empty() || rule.delay.as_ms() > 0 || rule.hours.is_some())
             && wallets_of(document, &rule.matches).iter().any(on_solana)
     };
     let rules: Vec<&str> =
@@ -323,11 +328,6 @@ fn named_recipients(document: &Document) -> impl Iterator<Item = &Destinations> 
     document.rules().iter().map(|rule| &rule.matches.to).chain(exempt)
 }
 
-/// Returns whether two criteria have a value in common. An absent one matches everything.
-fn intersects<T: Ord>(one: Option<&BTreeSet<T>>, other: Option<&BTreeSet<T>>) -> bool {
-    one.zip(other).is_none_or(|(one, other)| !one.is_disjoint(other))
-}
-
 /// The opaque wallets that a rule names.
 fn undecoded_wallets<'d>(document: &'d Document, rule: &Rule) -> impl Iterator<Item = &'d Wallet> {
     let named = rule.matches.wallets.iter().flatten();
@@ -362,6 +362,7 @@ fn lint_approvals(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint
     } else if rule.require.is_empty()
         && rule.matches.to == Destinations::Any
         && !stays_in_wallet(rule)
+        && !calls::fixes_recipients(rule)
         && !budgets::bound_unapproved_total(document, rule)
     {
         report(

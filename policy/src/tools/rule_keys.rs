@@ -46,7 +46,7 @@ pub fn rule_keys(document: &Document) -> impl Iterator<Item = RuleKeys<'_>> {
         initiators: budget.initiators.as_ref(),
         initiator_group: budget.initiator_group.as_ref(),
         approvals: budget.above.iter().flat_map(Rule::requirements).collect(),
-        delays_from_approval: budget.delay().as_ms() > 0,
+        delays_from_approval: budget.above.as_ref().and_then(Rule::approval_delay).is_some(),
     });
     rules.chain(budgets)
 }

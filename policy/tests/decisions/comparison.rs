@@ -152,7 +152,9 @@ fn every_section_and_key_has_an_english_name() {
     let full = full.edit("vaults        =", "# vaults =");
     let full = full.edit(strict, "").edit("expires = \"3d\"", &format!("expires = '3d'\n{strict}"));
     let mut all = describe(&parse(&(full + if has_tron { tron } else { "" })));
-    all.extend(describe(&parse(&FULL.edit(strict, "acknowledgements = 'majority'"))));
+    let hours = "expires = '3d'\nhours = { days = 'mon', zone = 'UTC', zone_rule = 'UTC0' }";
+    let latest = FULL.edit(strict, "acknowledgements = 'majority'").edit("expires = \"3d\"", hours);
+    all.extend(describe(&parse(&latest)));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());
     let keys: BTreeSet<_> = all.iter().flat_map(|one| &one.fields).map(|field| field.key).collect();

@@ -12,6 +12,7 @@ mod semantics;
 mod senders;
 mod solana;
 mod strict;
+mod time_locks;
 #[cfg(feature = "tron")]
 mod tron;
 mod vaults;

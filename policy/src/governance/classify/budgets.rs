@@ -96,7 +96,10 @@ fn above_gains(before: &Budget, after: &Budget, new: &Document) -> Vec<String> {
     match (&before.above, &after.above) {
         (_, None) => Vec::new(),
         (None, Some(_)) => vec!["it is no longer a hard cap".to_owned()],
-        // The delay of `above` always runs from approval, so this compares it too.
+        (Some(before), Some(after)) if before.require.is_empty() && after.delay < before.delay => {
+            vec!["the delay beyond it is shortened or removed".to_owned()]
+        }
+        // With approvals, the delay of `above` runs from them, so this compares it too.
         (Some(before), Some(after)) => missing_approvals(before, &[after], new),
     }
 }

@@ -7,9 +7,9 @@
 //! 2. each new allow rule is contained in an old one;
 //! 3. whatever is still allowed keeps the conditions of each old allow rule that matched it.
 //!
-//! A rule's *conditions* are its limits, approvals, delay and expiry. Those of all matching rules
-//! apply together, so removing an allow rule can loosen the policy. A rule *contains* another if it
-//! matches every transfer that the other matches.
+//! A rule's *conditions* are its limits, approvals, delay, hours and expiry. Those of all matching
+//! rules apply together, so removing an allow rule can loosen the policy. A rule *contains* another
+//! if it matches every transfer that the other matches.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -271,6 +271,11 @@ fn missing_conditions(old: &Rule, covering: &[&Rule], document: &Document) -> Ve
         && !covering.iter().any(|rule| rule.expires.is_some_and(|new| new <= expires))
     {
         missing.push("the expiry is extended or removed".to_owned());
+    }
+    if let Some(hours) = &old.hours
+        && !covering.iter().filter_map(|rule| rule.hours.as_ref()).any(|new| new.is_within(hours))
+    {
+        missing.push("the hours are widened, removed or in another time zone".to_owned());
     }
     if old.is_strict
         && !document.has_strict_transfers()

@@ -3,6 +3,7 @@
 //! A budget allows nothing by itself. A payment that it covers either fits and is *charged*, or
 //! meets the budget's `above` and is not charged. A budget without `above` is a *hard cap*.
 
+mod bound;
 pub(super) mod read;
 
 use std::collections::BTreeSet;
@@ -37,7 +38,7 @@ pub struct Budget {
     pub(crate) window: Option<Period>,
     /// Whether other assets and unknown effects are exempt. Otherwise they never fit.
     pub(crate) ignores_other_assets: bool,
-    /// The approvals with which a payment is not charged.
+    /// The approvals or the wait with which a payment is not charged.
     pub(crate) above: Option<Rule>,
 }
 
@@ -89,7 +90,13 @@ impl Budget {
         self.above.is_none()
     }
 
-    /// The wait after the approvals of a payment that exceeds it.
+    /// Returns whether its `above` has a delay and requires no approval.
+    #[must_use]
+    pub fn is_lifted_by_waiting(&self) -> bool {
+        self.above.as_ref().is_some_and(|above| above.require.is_empty())
+    }
+
+    /// The wait of a payment that exceeds it. It runs from the approvals, if any are required.
     #[must_use]
     pub fn delay(&self) -> Period {
         self.above.as_ref().map_or(Period::ZERO, |above| above.delay)
@@ -110,6 +117,17 @@ impl Budget {
         self.wallets.as_ref().is_none_or(|all| all.contains(wallet))
             && self.initiators.as_ref().is_none_or(|all| all.contains(initiator))
     }
+
+    /// Returns whether it covers some of the requests that a rule matches.
+    pub(crate) fn overlaps(&self, rule: &Rule) -> bool {
+        intersects(self.wallets.as_ref(), rule.matches.wallets.as_ref())
+            && intersects(self.initiators.as_ref(), rule.matches.initiators.as_ref())
+    }
+}
+
+/// Returns whether two criteria have a value in common. An absent one matches everything.
+pub(crate) fn intersects<T: Ord>(one: Option<&BTreeSet<T>>, other: Option<&BTreeSet<T>>) -> bool {
+    one.zip(other).is_none_or(|(one, other)| !one.is_disjoint(other))
 }
 
 impl Document {

@@ -73,6 +73,10 @@ impl Hours {
         (closing_ms > ms).then_some(closing_ms)
     }
 
+    pub(crate) fn is_open(&self, ms: u64) -> bool {
+        self.first_instant(true, ms, ms).is_some()
+    }
+
     /// Returns whether `other` is open whenever these hours are.
     pub(crate) fn is_within(&self, other: &Self) -> bool {
         self.zone_rule == other.zone_rule
@@ -148,7 +152,11 @@ impl fmt::Display for Hours {
         }
         if self.days_of_month.len() < LAST_DAY_OF_MONTH {
             let noun = if self.days_of_month.len() == 1 { "day" } else { "days" };
-            write!(f, ", on {noun} {} of the month", format_ranges(&self.days_of_month, |day| day))?;
+            write!(
+                f,
+                ", on {noun} {} of the month",
+                format_ranges(&self.days_of_month, |day| day)
+            )?;
         }
         write!(f, ", {} time", self.zone)
     }

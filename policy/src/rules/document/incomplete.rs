@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::hours::zone_rule_of;
 use super::parse::{parse_toml, read};
 use super::stand_in::{public_key, seed};
 use super::{Document, MAX_DOCUMENT};
@@ -65,9 +66,10 @@ pub fn read_draft(bytes: &[u8]) -> Result<Draft, DocumentError> {
 
     let stand_ins = DeTable::parse_recoverable(STAND_INS).0.into_inner();
     let mut completion = Completion { stand_ins, omitted: BTreeSet::new(), key_count: 0 };
-    completion.complete(&mut root);
-
     let mut problems = Problems::new(&text);
+    completion.complete(&mut root);
+    completion.add_zone_rules(&mut root, &mut problems);
+
     match read(Table::root(&root), &mut problems) {
         Some(document) if problems.is_empty() => {
             Ok(Draft { document, omitted: completion.omitted })
@@ -120,6 +122,29 @@ impl<'i> Completion<'i> {
         }
         for wallet in tables(root, "wallet") {
             self.add_key(wallet, "key_id", "wallet.key_id");
+        }
+    }
+
+    /// Adds the rule of its zone to each `hours` that lacks one.
+    fn add_zone_rules(&mut self, root: &mut DeTable<'i>, problems: &mut Problems<'_>) {
+        for (index, rule) in tables(root, "rule").into_iter().enumerate() {
+            for hours in tables(rule, "hours") {
+                let Some(zone) = hours.get("zone") else { continue };
+                let Some(name) = zone.get_ref().as_str() else { continue };
+                if hours.contains_key("zone_rule") {
+                    continue;
+                }
+
+                // An unknown zone gets a rule too, so that it is reported only once.
+                let zone_rule = zone_rule_of(name).unwrap_or_else(|error| {
+                    let path = format!("rule[{index}].hours.zone");
+                    problems.add(zone.span().start, &path, error.to_string());
+                    "UTC0".to_owned()
+                });
+                let value = DeValue::String(zone_rule.into());
+                hours.insert(unplaced("zone_rule".into()), unplaced(value));
+                self.omitted.insert("rule.hours.zone_rule");
+            }
         }
     }
 

@@ -139,7 +139,7 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     let smart_accounts = read_all(&mut table, "smart_account", problems, smart_account::read);
     let smart_accounts = smart_account::index(smart_accounts, problems);
 
-    let (budgets, prices) = read_budgets(&mut table, &parts, &members, problems);
+    let (budgets, prices) = read_budgets(&mut table, &parts, &members, has_safe_meanings, problems);
 
     if parts.rules.len() > MAX_RULES {
         let message =

@@ -121,7 +121,8 @@ pub(super) fn read_rule(
         table.optional("transfers", problems, |v, p| add_transfers(v, matches.as_mut()?, p));
 
     let denies = effect == Some(Effect::Deny);
-    for key in ["limits", "require", "delay", "delay_from", "expires", "hours", "acknowledgements"] {
+    for key in ["limits", "require", "delay", "delay_from", "expires", "hours", "acknowledgements"]
+    {
         if denies && let Some(found) = table.take(key) {
             found.fault::<()>(
                 "a deny rule always denies; this key belongs to allow rules",
@@ -222,28 +223,31 @@ pub(super) fn read_rule(
 }
 
 /// Reads a budget's `above` as a rule with the budget's id, if that is valid. Its delay runs from
-/// the approvals.
+/// the approvals, or from submission if it requires none.
 pub(super) fn read_above(
     value: &Value<'_, '_>,
     id: Option<&RuleId>,
+    has_safe_meanings: bool,
     problems: &mut Problems<'_>,
 ) -> Option<Rule> {
     let mut table = value.table(problems)?;
-    let approvals = table.required("require", problems, read_approvals);
+    let approvals = table.optional("require", problems, read_approvals);
     let delay = table.optional("delay", problems, |v, p| v.parsed(p, Period::parse));
     table.finish(problems);
 
-    let RequiredApprovals { require, alternatives } = approvals?;
-    if require.is_empty() {
-        let message = "above requires nobody; name a group, or remove above for a hard cap";
+    let RequiredApprovals { require, alternatives } = approvals?.unwrap_or_default();
+    let delay = delay?.unwrap_or_default();
+    if require.is_empty() && delay == Period::ZERO {
+        let message = "above requires nobody and has no delay; add require or delay, or remove above for a hard cap";
         return value.fault(message, problems);
     }
-    Some(Rule {
-        alternatives,
-        delay: delay?.unwrap_or_default(),
-        delay_from: DelayStart::Approval,
-        ..Rule::requiring(id?.clone(), require)
-    })
+    if require.is_empty() && !has_safe_meanings {
+        let message = "a delay without require needs schema 4; run `quorate policy upgrade` first";
+        return value.fault(message, problems);
+    }
+
+    let delay_from = if require.is_empty() { DelayStart::Submission } else { DelayStart::Approval };
+    Some(Rule { alternatives, delay, delay_from, ..Rule::requiring(id?.clone(), require) })
 }
 
 fn read_rule_match(

@@ -366,6 +366,7 @@ const RULE: Section<Rule> = Section {
         "delay": delay => period,
         "delay_from": delay_from => |start| texts((*start == DelayStart::Approval).then_some(start.as_str())),
         "expires": expires => |after| Vec::from_iter(after.map(Value::Period)),
+        "hours": hours => |hours| texts(hours.iter().map(|hours| format!("{hours} ({})", hours.zone_rule()))),
         "acknowledgements": is_strict => |is_strict| texts(is_strict.then_some("strict")),
     ],
 };
@@ -430,6 +431,10 @@ fn approvals(require: &[Requirement], alternatives: &BTreeMap<GroupId, Requireme
 
 /// Returns the approvals and the wait of a budget's `above`.
 fn escalation(above: &Rule) -> Vec<Value> {
+    if above.require.is_empty() {
+        return vec![Value::WithoutApproval(above.delay)];
+    }
+
     let mut values = approvals(&above.require, &above.alternatives);
     values.extend(above.approval_delay().map(Value::AfterApprovals));
     values

@@ -37,6 +37,8 @@ pub enum Value {
     Either(Requirement, Requirement),
     /// No approval lets a payment exceed the budget.
     HardCap,
+    /// A wait that starts with the submission, and needs no approval.
+    WithoutApproval(Period),
 }
 
 impl fmt::Display for Value {
@@ -63,6 +65,9 @@ impl fmt::Display for Value {
             Self::Period(period) => f.write_str(&period.in_words()),
             Self::Quorum(quorum) => write!(f, "{} of {}", quorum.min, quorum.group),
             Self::Text(text) => f.write_str(text),
+            Self::WithoutApproval(period) => {
+                write!(f, "a wait of {}, without approval", period.in_words())
+            }
         }
     }
 }

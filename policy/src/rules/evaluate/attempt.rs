@@ -61,7 +61,9 @@ pub(super) fn decide<'a>(
     findings.check_attempt(evaluation, signed, &request);
     for (index, (claim, transfer)) in attempt.claims.iter().zip(&transfers).enumerate() {
         match request.payment(index, transfer) {
-            Ok(payment) => findings.check_transfer(evaluation, &claim.transfer, transfer, &payment),
+            Ok(payment) => {
+                findings.check_transfer(evaluation, &claim.transfer, transfer, &payment, &request)
+            }
             Err(reason) => findings.denials.push(reason),
         }
         findings.check_earlier_rounds(evaluation, claim);
@@ -144,6 +146,7 @@ struct Findings<'f> {
     denials: Vec<Reason>,
     /// Lists no groups, because approvals go to the transfers and not to the attempt.
     needs: Needs,
+    closes_ms: Option<u64>,
     rules: BTreeSet<RuleId>,
     approvers: BTreeSet<PrincipalId>,
     demands: BTreeMap<LimitCounter, LimitDemand>,
@@ -162,6 +165,7 @@ impl<'f> Findings<'f> {
                 not_before_ms: 0,
                 expires_ms: u64::MAX,
             },
+            closes_ms: None,
             rules: BTreeSet::new(),
             approvers: BTreeSet::new(),
             demands: BTreeMap::new(),
@@ -196,12 +200,16 @@ impl<'f> Findings<'f> {
         signed: &SignedIntent,
         transfer: &Request<'a>,
         payment: &Request<'a>,
+        attempt: &Request<'_>,
     ) {
         let scope = IntentScope::of(signed, evaluation, self.first_seen);
         let evaluation = scope.narrow(evaluation);
 
         let mut denials = Vec::new();
         let (mut matched, demands) = evaluation.check_rules(payment, &mut denials);
+        // A signed attempt of the same rounds has made the same payments already.
+        matched
+            .skip_hours_if(|| evaluation.facts.ledger.has_signed(&attempt.transaction.conflicts));
         let candidate = Candidate::new(signed, transfer);
         let gate_outcome = check_gate(&evaluation, &candidate, &mut matched, &mut denials);
         // Budgets measure `transfer`, because `payment` has the debits of the whole attempt.
@@ -211,6 +219,8 @@ impl<'f> Findings<'f> {
             evaluation.check_conditions(&candidate, &matched, gate_outcome, &mut denials);
         self.add(signed, conditions, denials);
 
+        let closes_ms = matched.closes_ms(evaluation.facts.now_ms);
+        self.closes_ms = self.closes_ms.into_iter().chain(closes_ms).min();
         self.obligations.is_strict |= evaluation.document.has_strict_transfers();
         for rule in matched.allows() {
             self.rules.insert(rule.id.clone());
@@ -316,7 +326,7 @@ impl<'f> Findings<'f> {
 
     /// Returns the decision on the attempt. A denial takes precedence over an unmet condition.
     fn into_decision(self, signed: &SignedIntent, request: Request<'_>) -> Decision {
-        let Self { denials, needs, rules, approvers, demands, obligations, .. } = self;
+        let Self { denials, needs, closes_ms, rules, approvers, demands, obligations, .. } = self;
         if !denials.is_empty() {
             return Decision::Denied(denials);
         }
@@ -327,6 +337,7 @@ impl<'f> Findings<'f> {
         let rules = rules.into_iter().collect();
         Decision::Pass(Box::new(Pass {
             demands: demands.into_values().collect(),
+            closes_ms,
             obligations: Some(obligations),
             ..Pass::new(signed, request, rules, approvers, needs.expires_ms)
         }))

@@ -1,7 +1,7 @@
 //! Applies budgets: a payment either fits and is charged, or meets the budget's `above` and is not.
 //!
 //! No node knows the total that was spent, so none could verify that a payment is over budget. Each
-//! can verify those two cases. Only the approvals and their times decide which of them applies; the
+//! can verify those two cases. Only the approvals and the times decide which of them applies; the
 //! ledger decides only whether a charge fits.
 //!
 //! An *attempt* is a relayer's request to sign one transaction, which may pay several transfers. A
@@ -53,16 +53,26 @@ pub(super) fn check_conditions<'d>(
         let may_refill =
             !charge.never_fits() && charge.demands.iter().all(|it| it.asked <= it.limit);
         if may_refill && !evaluation.can_meet(candidate, matched, above) {
-            waits.push(excess.remedy("it cannot be approved, so wait until the budget refills"));
+            let remedy = if above.require.is_empty() {
+                "it expires too soon for the budget's delay, so wait until the budget refills"
+            } else {
+                "it cannot be approved, so wait until the budget refills"
+            };
+            waits.push(excess.remedy(remedy));
             continue;
         }
 
         matched.add_above(above, candidate.request);
-        let code = if charge.never_fits() { Code::ApprovalsMissing } else { Code::Limit };
-        let remedy = if may_refill {
-            "have it approved, or wait until the budget refills"
-        } else {
-            "have it approved"
+        let code = match (charge.never_fits(), above.require.is_empty()) {
+            (false, _) => Code::Limit,
+            (true, false) => Code::ApprovalsMissing,
+            (true, true) => Code::Delay,
+        };
+        let remedy = match (may_refill, above.require.is_empty()) {
+            (true, false) => "have it approved, or wait until the budget refills",
+            (false, false) => "have it approved",
+            (true, true) => "wait until the delay ends or the budget refills",
+            (false, true) => "wait until the delay ends",
         };
         waits.push(Reason { code, ..excess }.remedy(remedy));
     }

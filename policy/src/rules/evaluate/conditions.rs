@@ -16,7 +16,7 @@ use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
 use super::votes::{Subject, Votes};
-use super::{Facts, Needs, blocked, calls, change, limits, validity};
+use super::{Facts, Needs, blocked, calls, change, hours, limits, validity};
 use crate::base::id::PrincipalId;
 use crate::base::moment::Moment;
 use crate::base::record_id::PolicyHash;
@@ -169,7 +169,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Returns whether a rule can join the matched ones without denying the request: enough people
-    /// may approve, and its delay from submission ends before the request expires.
+    /// may approve, and its delay from submission ends in time for the request to be signed.
     pub(super) fn can_meet(
         &self,
         candidate: &Candidate<'_>,
@@ -180,7 +180,9 @@ impl<'a> Evaluation<'a> {
         let own_expiry = validity::check(candidate.request, raw, u64::MAX, &mut Vec::new());
         let expires_ms = self.expires_ms(candidate, matched).min(own_expiry);
         let end_ms = self.submitted_ms(candidate).saturating_add(rule.delay.as_ms());
-        end_ms < expires_ms && self.quorums(candidate).is_reachable(rule)
+        end_ms < expires_ms
+            && hours::opening(matched, end_ms.max(self.facts.now_ms), expires_ms).is_some()
+            && self.quorums(candidate).is_reachable(rule)
     }
 
     fn votes<'c>(&self, candidate: &'c Candidate<'_>) -> &'c Votes {
@@ -221,7 +223,7 @@ impl<'a> Evaluation<'a> {
         rule_expiry.min(candidate.signed.intent().expires_ms)
     }
 
-    /// Counts the approvals, and applies the longest delay and the shortest expiry.
+    /// Counts the approvals, and applies the longest delay, the hours and the shortest expiry.
     pub(super) fn check_conditions(
         &self,
         candidate: &Candidate<'_>,
@@ -235,11 +237,14 @@ impl<'a> Evaluation<'a> {
         let quorums = self.quorums(candidate);
         let (groups, mut reasons) = quorums.missing(matched, denials);
 
-        let mut not_before_ms =
+        let submission_end_ms =
             self.submitted_ms(candidate).saturating_add(matched.delay().as_ms());
+        let mut not_before_ms = submission_end_ms;
         let approval_delay = quorums.running_delay(matched);
         let signing_ms = approval_delay.as_ref().map_or(now_ms, |delay| delay.earliest_end_ms);
         let signing_ms = signing_ms.max(not_before_ms);
+        let opening_ms = hours::opening(matched, signing_ms, intent.expires_ms);
+        let signing_ms = opening_ms.unwrap_or(signing_ms);
         let own_expiry = validity::check(candidate.request, &intent.raw_tx, signing_ms, denials);
         let expires_ms = self.expires_ms(candidate, matched).min(own_expiry);
 
@@ -277,20 +282,19 @@ impl<'a> Evaluation<'a> {
             None if now_ms < not_before_ms => reasons.push(matched.delay_reason(not_before_ms)),
             None => {}
         }
+
+        let mut needs = Needs { reasons, groups, not_before_ms, expires_ms };
+        hours::check(matched, now_ms, submission_end_ms, &mut needs, denials);
         match gate_outcome {
             GateOutcome::Until(until_ms, reason) => {
-                reasons.push(reason);
-                not_before_ms = not_before_ms.max(until_ms);
+                needs.reasons.push(reason);
+                needs.not_before_ms = needs.not_before_ms.max(until_ms);
             }
-            GateOutcome::Asks(reason) if !groups.is_empty() => reasons.push(reason),
+            GateOutcome::Asks(reason) if !needs.groups.is_empty() => needs.reasons.push(reason),
             GateOutcome::Asks(_) | GateOutcome::NoEffect => {}
         }
 
-        Conditions {
-            needs: Needs { reasons, groups, not_before_ms, expires_ms },
-            approvers: tally.approvers,
-            ignored: tally.ignored,
-        }
+        Conditions { needs, approvers: tally.approvers, ignored: tally.ignored }
     }
 }
 

@@ -16,6 +16,7 @@ use super::request::Request;
 use crate::chains::conflict::ConflictKey;
 use crate::chains::intent::SignedIntent;
 use crate::chains::transaction::Transaction;
+use crate::rules::ledger::EarlierRequest;
 use crate::rules::statement::SignedStatement;
 
 /// An earlier version whose approvals count for the current request.
@@ -34,38 +35,12 @@ pub(super) fn find(
     request: &Request<'_>,
     signed: &SignedIntent,
 ) -> Result<Option<Predecessor>, Reason> {
-    let facts = &evaluation.facts;
-    let conflict_keys = &request.transaction.conflicts;
-    let Some(earlier) = facts.ledger.earlier(conflict_keys, facts.now_ms) else {
+    let Some((earlier, replaced)) = replaced_request(evaluation, request, signed) else {
         return Ok(None);
     };
-
-    let before = earlier.signed.intent();
-    let current = signed.intent();
-    let same_origin = before.cluster_id == current.cluster_id
-        && before.initiator == current.initiator
-        && before.wallet == current.wallet
-        && before.key_id == current.key_id
-        && before.chain == current.chain;
-    if !same_origin || earlier.signed.digest() == signed.digest() {
-        return Ok(None);
-    }
-
-    // A request that would be invalid today passes on no approvals.
-    let Ok(replaced) = evaluation.request(&earlier.signed) else {
-        return Ok(None);
-    };
-    let purpose = request.remarks.purpose;
-    let same_purpose = purpose.is_none() || purpose == replaced.remarks.purpose;
-    if !covers(conflict_keys, &replaced.transaction.conflicts)
-        || !same_purpose
-        || facts.now_ms >= before.expires_ms
-    {
-        return Ok(None);
-    }
 
     let id = hex::encode(earlier.signed.digest());
-    let cancels = purpose.is_none() && replaced.remarks.purpose.is_some();
+    let cancels = request.remarks.purpose.is_none() && replaced.remarks.purpose.is_some();
     let terms = &request.remarks.terms;
     let approved = &replaced.remarks.terms;
     if let Some(term) = terms.difference_from(approved, cancels) {
@@ -98,6 +73,52 @@ pub(super) fn find(
             first_seen_ms: earlier.first_seen_ms,
         })),
     }
+}
+
+/// Returns whether the request makes the same payments as an earlier version that this party has
+/// signed.
+pub(super) fn bumps_signed_payment(
+    evaluation: &Evaluation<'_>,
+    request: &Request<'_>,
+    signed: &SignedIntent,
+) -> bool {
+    request.remarks.purpose.is_some()
+        && evaluation.facts.ledger.has_signed(&request.transaction.conflicts)
+        && replaced_request(evaluation, request, signed).is_some()
+}
+
+/// Returns the live request that this one bumps or cancels, as stored and as decoded.
+fn replaced_request<'a>(
+    evaluation: &Evaluation<'a>,
+    request: &Request<'_>,
+    signed: &SignedIntent,
+) -> Option<(EarlierRequest, Request<'a>)> {
+    let facts = &evaluation.facts;
+    let conflict_keys = &request.transaction.conflicts;
+    let earlier = facts.ledger.earlier(conflict_keys, facts.now_ms)?;
+
+    let before = earlier.signed.intent();
+    let current = signed.intent();
+    let same_origin = before.cluster_id == current.cluster_id
+        && before.initiator == current.initiator
+        && before.wallet == current.wallet
+        && before.key_id == current.key_id
+        && before.chain == current.chain;
+    if !same_origin || earlier.signed.digest() == signed.digest() {
+        return None;
+    }
+
+    // A request that would be invalid today passes on no approvals.
+    let replaced = evaluation.request(&earlier.signed).ok()?;
+    let purpose = request.remarks.purpose;
+    let same_purpose = purpose.is_none() || purpose == replaced.remarks.purpose;
+    if !covers(conflict_keys, &replaced.transaction.conflicts)
+        || !same_purpose
+        || facts.now_ms >= before.expires_ms
+    {
+        return None;
+    }
+    Some((earlier, replaced))
 }
 
 /// Returns whether `conflict_keys` includes all those of the earlier request. One shared key is not

@@ -42,6 +42,9 @@ pub(super) fn decide<'a>(
     }
 
     let (mut matched, mut demands) = evaluation.check_rules(&request, &mut denials);
+    matched.skip_hours_if(|| {
+        request.is_cancellation() || earlier::bumps_signed_payment(evaluation, &request, signed)
+    });
     let gate_outcome =
         gate::check(document, intent, &request, statements, facts, &mut matched, &mut denials);
 
@@ -79,6 +82,7 @@ pub(super) fn decide<'a>(
     let pass = Pass::new(signed, request, rules, conditions.approvers, conditions.needs.expires_ms);
     Decision::Pass(Box::new(Pass {
         demands,
+        closes_ms: matched.closes_ms(facts.now_ms),
         raw_digest,
         completed: match payload {
             Payload::Completed(message) => Some(message),

@@ -213,6 +213,13 @@ impl<'d> Request<'d> {
         transfer.is_empty() || self.sweeps.contains(&(kind, asset, from, to))
     }
 
+    /// Returns whether the transaction only uses up its conflict keys, and pays nothing but a fee.
+    pub(super) fn is_cancellation(&self) -> bool {
+        let Transaction { transfers, conflicts, rent, .. } = &self.transaction;
+        let pays_nobody = !transfers.is_empty() && transfers.iter().all(Transfer::is_empty);
+        pays_nobody && rent.is_zero() && !conflicts.is_empty() && self.remarks.purpose.is_none()
+    }
+
     /// Formats an amount with its unit on the wallet's chain.
     pub(super) fn format(&self, asset: Asset, amount: Amount) -> String {
         Units::of_chain(self.document, self.wallet.chain).format(asset, amount)

@@ -16,11 +16,13 @@ use super::reason::{Code, Reason};
 use super::recipients::{field_addresses, recipients};
 use super::request::Request;
 use super::{lists, messages, remedies, wrapped};
+use crate::base::id::RuleId;
 use crate::base::moment::Moment;
 use crate::base::time::{Period, format_utc};
 use crate::chains::calls::Decoding;
 use crate::chains::transaction::Transfer;
 use crate::chains::types::{Address, Chain, Kind};
+use crate::rules::document::hours::Hours;
 use crate::rules::document::legacy::Semantics;
 use crate::rules::document::{AddressEntry, Destinations, Document, Effect, Rule};
 use crate::rules::reach::{Reach, Recipient, has_token_accounts, is_null};
@@ -75,6 +77,8 @@ pub(super) struct Matched<'d> {
     enclosed: BTreeSet<(usize, Kind)>,
     /// For calls by their index, a rule that names the function and the argument that it rejects.
     violations: BTreeMap<usize, (&'d Rule, &'d str)>,
+    /// Whether the request is exempt from the rules' hours.
+    skips_hours: bool,
 }
 
 impl<'d> Matched<'d> {
@@ -380,6 +384,24 @@ impl<'d> Matched<'d> {
     /// The longest delay of the allow rules that apply.
     pub(super) fn delay(&self) -> Period {
         self.allows().map(|rule| rule.delay).max().unwrap_or_default()
+    }
+
+    /// The hours that apply, each with the id of its rule.
+    pub(super) fn hours(&self) -> impl Iterator<Item = (&'d RuleId, &'d Hours)> {
+        let rules = self.allows().filter(|_| !self.skips_hours);
+        rules.filter_map(|rule| Some((&rule.id, rule.hours.as_ref()?)))
+    }
+
+    /// Exempts the request from the hours if `is_exempt` says so. It is asked only if there are any.
+    pub(super) fn skip_hours_if(&mut self, is_exempt: impl FnOnce() -> bool) {
+        if self.hours().next().is_some() && is_exempt() {
+            self.skips_hours = true;
+        }
+    }
+
+    /// The earliest closing of the hours that are open at `now_ms`.
+    pub(super) fn closes_ms(&self, now_ms: u64) -> Option<u64> {
+        self.hours().filter_map(|(_, hours)| hours.closing(now_ms)).min()
     }
 
     /// The shortest expiry of the allow rules that apply.

@@ -44,6 +44,8 @@ pub(super) fn decide_transfer<'a>(
 
     denials.extend(relayer(evaluation, request).err());
     let (mut matched, _) = evaluation.check_rules(request, &mut denials);
+    // Its relayer must still be able to raise the fee of a signed attempt.
+    matched.skip_hours_if(|| evaluation.facts.ledger.has_signed(&[]));
 
     let candidate = Candidate::new(signed, request);
     let gate_outcome = check_gate(evaluation, &candidate, &mut matched, &mut denials);

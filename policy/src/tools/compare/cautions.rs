@@ -6,8 +6,8 @@ use crate::base::cluster::ClusterFile;
 use crate::base::credential::CredentialKey;
 use crate::base::id::RuleId;
 use crate::base::record_id::RecordId;
-use crate::rules::document::Document;
 use crate::rules::document::budget::Budget;
+use crate::rules::document::{Document, Rule};
 
 /// The items to confirm before signing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub struct Cautions {
     /// The document newly accepts majority acknowledgements. The relayer, the coordinator and one
     /// node may then be able to pay a transfer twice.
     pub accepts_majority: bool,
+    /// A sentence for each rule whose `zone_rule` is not that of the `zone` that signers read.
+    pub zone_mismatches: Vec<String>,
 }
 
 /// A key that its holder did not have before.
@@ -50,7 +52,13 @@ pub fn cautions(old: Option<&Document>, new: &Document, cluster: Option<&Cluster
         several_keepers_change: old.is_some_and(|old| several_holders_change(old, new, cluster)),
         fresh_budgets: old.map(|old| fresh_budgets(old, new)).unwrap_or_default(),
         accepts_majority: new.accepts_majority() && !old.is_some_and(Document::accepts_majority),
+        zone_mismatches: new.rules().iter().filter_map(zone_mismatch).collect(),
     }
+}
+
+fn zone_mismatch(rule: &Rule) -> Option<String> {
+    let mismatch = rule.hours.as_ref()?.zone_mismatch()?;
+    Some(format!("rule {}: {mismatch}", rule.id))
 }
 
 /// A counter keeps its history only if the old document charges the same quantity under the same

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::credentials::is_met_by_passkeys;
 use super::limits::{moved_assets, rules_applying_with};
-use super::{Advice, Level, intersects, unreachable_requirements};
+use super::{Advice, Level, unreachable_requirements};
 use crate::base::amount::Amount;
 use crate::chains::types::{Asset, Chain, Kind};
 use crate::rules::document::budget::Budget;
@@ -89,19 +89,13 @@ fn intersection<T: Ord + Clone>(
     }
 }
 
-/// Returns whether a budget covers some of the requests that a rule matches.
-pub(super) fn overlaps(budget: &Budget, rule: &Rule) -> bool {
-    intersects(budget.wallets.as_ref(), rule.matches.wallets.as_ref())
-        && intersects(budget.initiators.as_ref(), rule.matches.initiators.as_ref())
-}
-
 fn lets_nothing_fit(budget: &Budget) -> bool {
     budget.each == Some(Amount::ZERO) || budget.max == Some(Amount::ZERO) || budget.count == Some(0)
 }
 
 fn rules_under<'d>(document: &'d Document, budget: &Budget) -> impl Iterator<Item = &'d Rule> {
     let rules = document.rules().iter();
-    rules.filter(|rule| rule.effect == Effect::Allow && overlaps(budget, rule))
+    rules.filter(|rule| rule.effect == Effect::Allow && budget.overlaps(rule))
 }
 
 fn wallets_of<'d>(document: &'d Document, budget: &Budget) -> Vec<&'d Wallet> {
@@ -111,6 +105,15 @@ fn wallets_of<'d>(document: &'d Document, budget: &Budget) -> Vec<&'d Wallet> {
 
 /// Warns if `above` can never be met, or can be met without anybody seeing the payment.
 fn check_approvers(document: &Document, budget: &Budget, above: &Rule) -> Vec<Advice> {
+    if budget.is_lifted_by_waiting() {
+        let message = "a payment beyond it only waits, and nobody has to approve it".to_owned();
+        let details = [
+            "a hostile coordinator can hide the waiting payment, and withhold its rejection",
+            "keep the hard cap or the limits over it as low as you can afford to lose",
+        ];
+        return vec![Advice::new(Level::Note, message, &details)];
+    }
+
     // An approver who has no allow rule never initiates a payment.
     let mut initiators = Some(BTreeSet::new());
     for rule in rules_under(document, budget) {
@@ -144,7 +147,13 @@ fn check_approvers(document: &Document, budget: &Budget, above: &Rule) -> Vec<Ad
 fn check_rules(document: &Document, budget: &Budget, above: &Rule) -> Vec<Advice> {
     let mut found = Vec::new();
     for rule in rules_under(document, budget) {
-        if always_meets(rule, above) {
+        if above.require.is_empty() && rule.delay >= above.delay {
+            let message = format!(
+                "the delay of rule {} already meets `above`, so its payments are never counted",
+                rule.id
+            );
+            found.push(Advice::new(Level::Warning, message, &["lengthen the delay in `above`"]));
+        } else if !above.require.is_empty() && always_meets(rule, above) {
             let message = format!(
                 "the approvals of rule {} already meet `above`, so its payments are never counted",
                 rule.id
@@ -211,6 +220,8 @@ fn check_assets(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Opti
 
     let (level, outcome) = if budget.is_hard_cap() {
         (Level::Warning, "are always denied")
+    } else if budget.is_lifted_by_waiting() {
+        (Level::Note, "always wait for the delay of `above`")
     } else {
         (Level::Note, "always need the approvals of `above`")
     };

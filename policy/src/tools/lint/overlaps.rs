@@ -5,8 +5,9 @@
 use std::collections::BTreeSet;
 
 use super::limits::describe;
-use super::{Advice, Level, budgets, intersects};
+use super::{Advice, Level, intersects};
 use crate::base::amount::{Amount, grouped};
+use crate::base::id::RuleId;
 use crate::chains::types::{Asset, Chain};
 use crate::governance::classify::rule_contains;
 use crate::rules::document::relayer::is_top_up_machine;
@@ -21,13 +22,17 @@ pub fn lint_overlaps(document: &Document) -> Vec<Advice> {
     let rules = document.rules().iter();
     let rules = Vec::from_iter(rules.filter(|rule| rule.effect == Effect::Allow));
 
+    // This looks at each of a rule's wallets, so it is not repeated for every pair of rules.
+    let for_deposits = rules.iter().filter(|rule| may_be_for_deposits(document, rule));
+    let for_deposits = BTreeSet::from_iter(for_deposits.map(|rule| &rule.id));
+
     let mut found = Vec::new();
     for rule in &rules {
         let others = || rules.iter().copied().filter(|other| other.id != rule.id);
         let wider = Vec::from_iter(others().filter(|other| rule_contains(document, other, rule)));
 
         let own = [
-            others().find_map(|other| shared_counter(document, rule, other)),
+            others().find_map(|other| shared_counter(document, rule, other, &for_deposits)),
             wider.iter().find_map(|wide| unreachable_limit(document, rule, wide)),
             wider.iter().find_map(|wide| inherited_approvals(document, rule, wide)),
         ];
@@ -50,14 +55,19 @@ type Finding = (String, Vec<String>);
 /// Rules with different recipients repeat a wallet's limit on purpose, as do those for sweeps and
 /// gas, and those that differ only in their approvals. So does a policy that gives the initiators
 /// budgets.
-fn shared_counter(document: &Document, rule: &Rule, other: &Rule) -> Option<Finding> {
+fn shared_counter(
+    document: &Document,
+    rule: &Rule,
+    other: &Rule,
+    for_deposits: &BTreeSet<&RuleId>,
+) -> Option<Finding> {
     let repeats_limits = rule.limits == other.limits && rule.require != other.require;
     let is_for_peers = !repeats_limits
         && rule.matches.to == other.matches.to
         && !intersects(rule.matches.initiators.as_ref(), other.matches.initiators.as_ref())
-        && !may_be_for_deposits(document, rule)
-        && !may_be_for_deposits(document, other);
-    if !is_for_peers || document.budgets().iter().any(|budget| budgets::overlaps(budget, rule)) {
+        && !for_deposits.contains(&rule.id)
+        && !for_deposits.contains(&other.id);
+    if !is_for_peers || document.budgets().iter().any(|budget| budget.overlaps(rule)) {
         return None;
     }
 
@@ -121,8 +131,11 @@ fn unreachable_limit(document: &Document, rule: &Rule, wide: &Rule) -> Option<Fi
 
 /// Finds the approvals of `wide` that a rule without any also needs.
 fn inherited_approvals(document: &Document, rule: &Rule, wide: &Rule) -> Option<Finding> {
-    // A rule with a delay or an expiry is there to add that condition.
-    let is_free = rule.require.is_empty() && rule.delay.as_ms() == 0 && rule.expires.is_none();
+    // A rule with a delay, hours or an expiry is there to add that condition.
+    let is_free = rule.require.is_empty()
+        && rule.delay.as_ms() == 0
+        && rule.expires.is_none()
+        && rule.hours.is_none();
     if !is_free || wide.require.is_empty() {
         return None;
     }

@@ -36,6 +36,7 @@ impl PolicyQueries for Document {
             let has_conditions = rule.effect == Effect::Deny
                 || !rule.require.is_empty()
                 || !rule.limits.is_empty()
+                || rule.hours.is_some()
                 || rule.delay.as_ms() > 0;
             (limits(rule, token) && !limits(rule, Asset::Native))
                 || (has_conditions && matches(rule, token) && !matches(rule, Asset::Native))

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::bound::unbounded_rule;
 use super::{Budget, BudgetSplit};
 use crate::base::amount::Amount;
 use crate::base::id::{GroupId, PrincipalId, RuleId, WalletId};
@@ -50,6 +51,7 @@ struct BudgetReader<'p> {
     prices: &'p Prices,
     /// Whether those parts are all valid. Otherwise a name may only seem to be undefined.
     are_parts_valid: bool,
+    has_safe_meanings: bool,
 }
 
 /// Reads the budgets and the prices of a document.
@@ -57,6 +59,7 @@ pub(in crate::rules::document) fn read_budgets(
     table: &mut Table<'_, '_>,
     parts: &Parts,
     members: &GroupMembers,
+    has_safe_meanings: bool,
     problems: &mut Problems<'_>,
 ) -> (Vec<Budget>, Prices) {
     let budget_list = table.take("budget");
@@ -73,7 +76,14 @@ pub(in crate::rules::document) fn read_budgets(
     let prices = prices.unwrap_or_default();
 
     let are_parts_valid = problems.is_empty();
-    let reader = BudgetReader { parts, members, assets, prices: &prices, are_parts_valid };
+    let reader = BudgetReader {
+        parts,
+        members,
+        assets,
+        prices: &prices,
+        are_parts_valid,
+        has_safe_meanings,
+    };
     let budgets = budget_list.and_then(|list| reader.read_list(&list, problems));
     (budgets.unwrap_or_default(), prices)
 }
@@ -98,7 +108,31 @@ impl BudgetReader<'_> {
             let budget = self.read_budget(item, &budgets, problems);
             budgets.extend(budget);
         }
+        // An invalid budget may be the hard cap, and would put the two lists out of step.
+        if problems.is_empty() {
+            for (item, budget) in items.iter().zip(&budgets) {
+                self.check_bound(item, budget, &budgets, problems);
+            }
+        }
         Some(budgets)
+    }
+
+    /// Reports a budget that a wait alone lifts, unless something else bounds those payments.
+    fn check_bound(
+        &self,
+        value: &Value<'_, '_>,
+        budget: &Budget,
+        budgets: &[Budget],
+        problems: &mut Problems<'_>,
+    ) {
+        if budget.is_lifted_by_waiting()
+            && let Some(Rule { id, .. }) = unbounded_rule(budget, budgets, self.parts)
+        {
+            let message = format!(
+                "after the delay, rule {id} could pay any amount without approval; add a hard cap with max over these payments, or give the rule a rolling limit on the amount of each asset that it matches"
+            );
+            value.fault::<()>(message, problems);
+        }
     }
 
     fn read_budget(
@@ -244,7 +278,7 @@ impl BudgetReader<'_> {
         id: Option<&RuleId>,
         problems: &mut Problems<'_>,
     ) -> Option<Rule> {
-        let above = read_above(value, id, problems)?;
+        let above = read_above(value, id, self.has_safe_meanings, problems)?;
         let known = named_groups(self.parts).into_iter().map(|group| group.as_str());
         let groups = above.approver_groups().map(|group| group.as_str());
         self.check_names(value, "group", groups, known, problems)?;

@@ -44,6 +44,19 @@ pub fn next_closing(document: &Document, ms: u64) -> Option<u64> {
 }
 
 impl Hours {
+    /// Says how `zone_rule` differs from the built-in database's rule for `zone`, if it does.
+    #[must_use]
+    pub fn zone_mismatch(&self) -> Option<String> {
+        let Self { zone, zone_rule, .. } = self;
+        match zone_rule_of(zone) {
+            Ok(known) if known == *zone_rule => None,
+            Ok(known) => Some(format!(
+                "its hours follow zone_rule = \"{zone_rule}\", which is not {zone} time; write zone_rule = \"{known}\""
+            )),
+            Err(error) => Some(error.to_string()),
+        }
+    }
+
     /// Returns an upper bound on the wait for the next opening, unless a change of the clocks skips
     /// the hours of a whole day.
     #[must_use]
