@@ -53,6 +53,7 @@ class Load:
     open: int
     keys: int
     over_budget: int
+    approved_rows: int
     # A multiple of the ten seconds between the coordinator's passes over the budgets.
     idle_seconds: int
     addresses: int
@@ -67,13 +68,24 @@ FULL = Load(
     open=450,
     keys=50,
     over_budget=2_000,
+    approved_rows=5_000,
     idle_seconds=20,
     addresses=100_000,
     bitcoin_wallets=10,
     change_addresses=20_000,
 )
 SMOKE = Load(
-    runs=1, idle_cores=1, paid=2, open=1, keys=1, over_budget=2, idle_seconds=1, addresses=10, bitcoin_wallets=1, change_addresses=1_000
+    runs=1,
+    idle_cores=1,
+    paid=2,
+    open=1,
+    keys=1,
+    over_budget=2,
+    approved_rows=2,
+    idle_seconds=1,
+    addresses=10,
+    bitcoin_wallets=1,
+    change_addresses=1_000,
 )
 
 
@@ -290,6 +302,27 @@ def over_budget(cluster: MeteredCluster, load: Load) -> Rows:
     yield f"Idle with {load.over_budget:,} transfers over a budget: coordinator, ms a second", 1000 * seconds / load.idle_seconds
 
 
+def payout_approval(cluster: MeteredCluster, load: Load) -> Rows:
+    add_hot_wallet(cluster, closed_url(cluster))
+    cluster.activate_policy()
+    import_payout(cluster, load.approved_rows, LARGE)
+    require_waiting(cluster, load.approved_rows)
+
+    # The approvers have the default rate limit.
+    cluster.replace("coordinator/coordinator.toml", "requests_per_second = 100000\nburst = 100000", "")
+    cluster.restart_coordinator()
+    cluster.wait_for_start("the cluster", lambda: all(node["rtt_us"] for node in cluster.run("cluster status")["nodes"]))
+
+    for name, approver in [("first", ALICE), ("second", BOB)]:
+        cluster.settle(seconds=3)
+        started = time.monotonic()
+        reply = cluster.run(f"approve payout.csv --initiator backend --wallet hot --asset ETH {approver} --yes")
+        elapsed = time.monotonic() - started
+        if reply["approved"] != load.approved_rows:
+            raise RuntimeError(f"{reply['approved']} rows were approved instead of {load.approved_rows}")
+        yield f"Approving a payout of {load.approved_rows:,} rows, {name} approver: elapsed s", elapsed
+
+
 def derivation(cluster: MeteredCluster, load: Load) -> Rows:
     cluster.run("key create hot --scheme ecdsa")
     for path in ["m/0", "m/44/60/0/0"]:
@@ -353,6 +386,7 @@ CASES: dict[str, Callable[[MeteredCluster, Load], Rows]] = {
     "derivation": derivation,
     "bitcoin": bitcoin_watcher,
     "keys": many_keys,
+    "approval": payout_approval,
 }
 
 

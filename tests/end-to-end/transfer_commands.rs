@@ -140,6 +140,70 @@ async fn payout_files_pay_once_and_only_verified_closings_are_denials() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn one_approval_covers_exactly_the_rows_of_a_payout_file() {
+    let Some(backend) = Backend::start().await else { return };
+    let row = |number: u8| format!("{},2 ETH,inv-{number},rent\n", ChainCluster::customer(number));
+    let write =
+        |name, rows: &str| backend.write(name, &format!("to,amount,reference,note\n{rows}"));
+    let approve = |person: &str, flags: &str, exit| {
+        let signer =
+            format!("--person {person} --credential key --signing-key people/{person}.key");
+        backend.run(&format!("approve own.csv --wallet eth-hot {signer} {flags}"), exit)
+    };
+    let counts = |reply: &Value| json!([reply["approved"], reply["not_needed"], reply["left_out"]]);
+    let approvals = |key: &str| {
+        let status = backend.run(&format!("transfer status --idempotency-key {key}"), 5);
+        status["needs"]["groups"][0]["have"].clone()
+    };
+
+    // More rows than fit one batch wait for approval, and the last needs none.
+    let rows = (1..=36).map(row).collect::<String>() + &row(37).replace("2 ETH", "0.1 ETH");
+    write("pay.csv", &rows);
+    let import = "transfer import pay.csv --wallet eth-hot --yes --wait 0";
+    let sent = backend.run(import, 5);
+    assert_eq!(
+        sent["approve_with"],
+        "quorate approve pay.csv --initiator backend --wallet eth-hot"
+    );
+    // This would pay the first row again.
+    let decoy = format!("{} --idempotency-key inv-1#2 --note rent --wait 0", send("2_ETH", 1));
+    backend.run(&decoy, 5);
+
+    write("own.csv", &rows);
+    let flags = "--initiator backend --yes";
+    approve("alice", "--yes", 2);
+    approve("alice", "--initiator backend", 2);
+    assert_eq!(counts(&approve("alice", "--initiator carol --yes", 3)), json!([0, 0, 37]));
+    let capped = approve("alice", &format!("{flags} --fee-cap 0.001_ETH"), 8);
+    assert_eq!(counts(&capped), json!([0, 0, 37]));
+
+    let edited = rows.edit("2 ETH,inv-2,", "3 ETH,inv-2,").edit("inv-3,rent", "inv-3,wages");
+    write("own.csv", &(edited + &row(38)));
+    let first = approve("alice", flags, 8);
+    assert_eq!(counts(&first), json!([34, 1, 3]));
+    assert_eq!(first["totals"][0]["amount"], "68000000000000000000");
+    for (index, cause) in [(1, "amount"), (2, "note"), (37, "no transfer")] {
+        assert!(text(&first["rows"][index]["reason"]["message"]).contains(cause), "{first}");
+    }
+    assert_eq!(["inv-1", "inv-1#2", "inv-2", "inv-3"].map(approvals), [1, 0, 0, 0]);
+
+    write("own.csv", &rows);
+    assert_eq!(counts(&approve("alice", flags, 0)), json!([2, 35, 0]));
+    assert_eq!(counts(&approve("alice", flags, 0)), json!([0, 37, 0]));
+    assert_eq!(approvals("inv-1#2"), 0);
+
+    // A row's second transfer is approved once the nodes have closed its first.
+    write("own.csv", &row(4));
+    backend.run(&format!("transfer cancel {}", text(&first["rows"][3]["transfer_id"])), 0);
+    assert_eq!(counts(&approve("alice", flags, 9)), json!([0, 0, 1]));
+    backend.run(&format!("{import} --resend-unpaid"), 5);
+    for person in ["alice", "bob"] {
+        assert_eq!(counts(&approve(person, flags, 0)), json!([1, 0, 0]));
+    }
+    backend.run("transfer status --idempotency-key inv-4#2 --until included --wait 60", 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_row_whose_resend_was_paid_is_never_reported_void() {
     let Some(mut backend) = Backend::start().await else { return };
     a_resend_precedes_the_closing(&backend);

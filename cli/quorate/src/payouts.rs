@@ -1,5 +1,7 @@
 //! The rows of a payout file as the client's transfers. `quorate_formats::payouts` reads the file.
 
+use std::path::Path;
+
 use quorate_client::{Transfer, TransferStatus, input};
 use quorate_formats::payouts::{self, Payment, PayoutOptions, numbered_key};
 use quorate_policy::{
@@ -8,7 +10,10 @@ use quorate_policy::{
     document::Document,
 };
 
-use crate::args::transfer::TransferImportArgs;
+use crate::{args::transfer::PayoutArgs, fail::Fail};
+
+/// The size limit of a payout file.
+pub(crate) const PAYOUT_FILE: u64 = 16 << 20;
 
 /// One valid row, with its first transfer.
 #[derive(Clone, Debug)]
@@ -59,22 +64,26 @@ pub(crate) fn payment_of(status: &TransferStatus) -> Payment {
 
 /// Reads a file and checks each row against the policy's wallets and assets.
 pub(crate) fn read(
+    path: &Path,
     bytes: &[u8],
     policy: &Document,
-    args: &TransferImportArgs,
+    args: &PayoutArgs,
     initiator: &str,
-) -> Result<PayoutFile, String> {
-    refuse_safe_batch(bytes)?;
+    fee_cap: Option<&str>,
+) -> Result<PayoutFile, Fail> {
+    let invalid = |cause: &str| Fail::invalid(format_args!("{}: {cause}", path.display()));
+    refuse_safe_batch(bytes).map_err(invalid)?;
     let options = PayoutOptions {
         wallet: args.wallet.as_deref(),
         asset: args.asset.as_deref(),
         ignored_columns: &args.ignore_column,
         batch: args.batch.as_deref(),
         decimal_mark: args.decimal_mark.map(Into::into),
-        fee_cap: args.options.fee_cap.as_deref(),
+        fee_cap,
     };
-    let file = payouts::read(bytes, policy, &options).map_err(|error| error.to_string())?;
-    let payouts = file.payouts.into_iter().map(|row| Payout::new(row, initiator, options.fee_cap));
+    let file =
+        payouts::read(bytes, policy, &options).map_err(|error| invalid(&error.to_string()))?;
+    let payouts = file.payouts.into_iter().map(|row| Payout::new(row, initiator, fee_cap));
     Ok(PayoutFile { payouts: payouts.collect(), notes: file.notes })
 }
 

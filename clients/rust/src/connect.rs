@@ -1,6 +1,7 @@
 //! The mutual-TLS connection to the coordinator.
 
 mod addresses;
+mod approvals;
 mod audit;
 mod offline;
 mod proposals;

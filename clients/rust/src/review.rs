@@ -24,7 +24,7 @@ use crate::{
     connect::Client,
     error::{Error, Fix, Stop},
     requests::query,
-    status::{RequestId, Status},
+    status::{Needs, RequestId, Status},
     verify::own_intent,
 };
 
@@ -102,13 +102,7 @@ impl Review {
     #[doc(hidden)]
     #[must_use]
     pub fn delay_end_ms(&self) -> u64 {
-        // A delay from approval has no known end until the last approval has arrived.
-        if self.has_approval_delay {
-            return self.intent.expires_ms;
-        }
-        // The coordinator reports the delay, so the signed expiry of the request bounds it.
-        let reported_ms = self.status.needs.as_ref().map_or(0, |needs| needs.not_before_ms);
-        reported_ms.min(self.intent.expires_ms)
+        delay_end_ms(&self.intent, self.status.needs.as_ref(), self.has_approval_delay)
     }
 
     /// The intent.
@@ -151,6 +145,18 @@ impl Review {
             .map(drop)
             .map_err(|e| Stop::WrongAnswer { message: e.to_string() }.into())
     }
+}
+
+/// Returns the latest time at which a request's delay can end, in Unix milliseconds.
+#[doc(hidden)]
+#[must_use]
+pub fn delay_end_ms(intent: &Intent, needs: Option<&Needs>, has_approval_delay: bool) -> u64 {
+    // A delay from approval has no known end until the last approval has arrived.
+    if has_approval_delay {
+        return intent.expires_ms;
+    }
+    // The coordinator reports the delay, so the signed expiry of the request bounds it.
+    needs.map_or(0, |needs| needs.not_before_ms).min(intent.expires_ms)
 }
 
 /// Renders the details without the policy. If they need it, an approval of them is refused.

@@ -44,6 +44,7 @@ pub use crate::{
 mod access;
 pub mod addresses;
 pub mod allowances;
+mod approvals;
 mod audit;
 pub mod books;
 mod budgets;

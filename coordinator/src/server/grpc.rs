@@ -15,17 +15,17 @@ use quorate_proto::{
     limits::{ANSWER, COORDINATOR_FRAME, NODE_FRAME, READING, RECORDS, REQUEST, SMALL},
     v1::{
         address_book_server::AddressBookServer, allowances_server::AllowancesServer,
-        audit_server::AuditServer, books_server::BooksServer, budgets_server::BudgetsServer,
-        closings_server::ClosingsServer, fitness_server::FitnessServer,
-        members_server::MembersServer, node_link_server::NodeLinkServer,
-        node_reader_server::NodeReaderServer, node_recovery_server::NodeRecoveryServer,
-        node_witness_server::NodeWitnessServer, operator_server::OperatorServer,
-        proposals_server::ProposalsServer, quorate_server::QuorateServer,
-        quotes_server::QuotesServer, readiness_server::ReadinessServer,
-        readings_server::ReadingsServer, receipts_server::ReceiptsServer,
-        recipients_server::RecipientsServer, recovery_server::RecoveryServer,
-        renewals_server::RenewalsServer, restrictions_server::RestrictionsServer,
-        transfers_server::TransfersServer,
+        approvals_server::ApprovalsServer, audit_server::AuditServer, books_server::BooksServer,
+        budgets_server::BudgetsServer, closings_server::ClosingsServer,
+        fitness_server::FitnessServer, members_server::MembersServer,
+        node_link_server::NodeLinkServer, node_reader_server::NodeReaderServer,
+        node_recovery_server::NodeRecoveryServer, node_witness_server::NodeWitnessServer,
+        operator_server::OperatorServer, proposals_server::ProposalsServer,
+        quorate_server::QuorateServer, quotes_server::QuotesServer,
+        readiness_server::ReadinessServer, readings_server::ReadingsServer,
+        receipts_server::ReceiptsServer, recipients_server::RecipientsServer,
+        recovery_server::RecoveryServer, renewals_server::RenewalsServer,
+        restrictions_server::RestrictionsServer, transfers_server::TransfersServer,
     },
 };
 use quorate_service::record::MESSAGE_BYTES;
@@ -97,6 +97,7 @@ pub(super) async fn start(
         .add_service(limited!(ProposalsServer::new(api.clone()), REQUEST, ANSWER))
         .add_service(limited!(RestrictionsServer::new(api.clone()), REQUEST, ANSWER))
         .add_service(limited!(QuorateServer::new(api.clone()), REQUEST, ANSWER))
+        .add_service(limited!(ApprovalsServer::new(api.clone()), REQUEST, ANSWER))
         .add_service(limited!(TransfersServer::new(api.clone()), REQUEST, ANSWER))
         .add_service(limited!(ClosingsServer::new(api.clone()), SMALL, ANSWER))
         .add_service(limited!(BooksServer::new(api.clone()), books::MAX_CALL, ANSWER))

@@ -4,11 +4,13 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{DecideArgs, InitiatorArgs};
+use super::{DecideArgs, InitiatorArgs, transfer::PayoutArgs};
 
 /// The namespace that OpenSSH recommends for files.
 const FILE_NAMESPACE: &str = "file";
 const MAX_NAMESPACE: usize = 64;
+const ID_OR_FILE_HELP: &str =
+    "The request's id or, with --initiator, a payout file; - for standard input";
 
 /// `quorate request sign-file`.
 #[derive(Debug, Args)]
@@ -45,6 +47,8 @@ pub(crate) struct SignFileArgs {
 
 /// `quorate approve`.
 #[derive(Debug, Args)]
+#[command(mut_arg("id", |id| id.value_name("ID|FILE").help(ID_OR_FILE_HELP)))]
+#[command(mut_group("PayoutArgs", |group| group.requires("initiator")))]
 pub(crate) struct ApproveArgs {
     #[command(flatten)]
     pub(crate) decision: DecideArgs,
@@ -54,6 +58,14 @@ pub(crate) struct ApproveArgs {
     /// With --compare: the namespace that an SSH signature must have
     #[arg(long, value_name = "NAME", default_value = FILE_NAMESPACE, requires = "compare")]
     pub(crate) namespace: String,
+    /// Approve the rows of a payout file that this initiator has sent with `transfer import`
+    #[arg(long, value_name = "ID", conflicts_with_all = ["compare", "out", "ssh_body", "ssh_signature", "state", "statement"])]
+    pub(crate) initiator: Option<String>,
+    #[command(flatten)]
+    pub(crate) reading: PayoutArgs,
+    /// The highest fee per transfer with which the payout was sent [default: the wallet's]
+    #[arg(long, value_name = "AMOUNT", value_parser = super::amount::typed, requires = "initiator")]
+    pub(crate) fee_cap: Option<String>,
 }
 
 /// Accepts only names that are no patterns in an `allowed_signers` file.

@@ -218,11 +218,9 @@ impl From<DecimalMark> for quorate_formats::number::DecimalMark {
     }
 }
 
-/// `quorate transfer import`.
+/// The options by which a payout file is read.
 #[derive(Debug, Args)]
-pub(crate) struct TransferImportArgs {
-    /// The payout file: CSV with at most 10,000 payments; - for standard input
-    pub(crate) file: PathBuf,
+pub(crate) struct PayoutArgs {
     /// The wallet of rows that name none
     #[arg(long)]
     pub(crate) wallet: Option<String>,
@@ -239,6 +237,15 @@ pub(crate) struct TransferImportArgs {
     /// The decimal mark of the amounts [default: detected; an ambiguous file is refused]
     #[arg(long, value_name = "MARK")]
     pub(crate) decimal_mark: Option<DecimalMark>,
+}
+
+/// `quorate transfer import`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferImportArgs {
+    /// The payout file: CSV with at most 10,000 payments; - for standard input
+    pub(crate) file: PathBuf,
+    #[command(flatten)]
+    pub(crate) reading: PayoutArgs,
     /// Check the file, evaluate its rows under the policy and show its totals, but send nothing;
     /// exits with 4 if a row would be denied
     #[arg(long)]

@@ -163,9 +163,9 @@ pub(crate) enum Command {
     /// Show the profile: its cluster and signer
     #[command(after_help = "Examples:\n  quorate whoami\n  quorate whoami --profile testnet")]
     Whoami,
-    /// Approve a payment, after decoding and showing it on this machine
+    /// Approve a payment or a payout file, after decoding and showing it on this machine
     #[command(
-        after_help = "Examples:\n  quorate approve 5f0c… --person alice --credential key --signing-key people/alice.key\n  quorate approve 5f0c… --person bob --credential ssh --ssh-body body.txt\n  ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 body.txt\n  quorate approve 5f0c… --person bob --credential ssh --ssh-body body.txt --ssh-signature body.txt.sig"
+        after_help = "Examples:\n  quorate approve 5f0c… --person alice --credential key --signing-key people/alice.key\n  quorate approve payouts.csv --initiator backend --wallet eth-hot\n  quorate approve 5f0c… --person bob --credential ssh --ssh-body body.txt\n  ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 body.txt\n  quorate approve 5f0c… --person bob --credential ssh --ssh-body body.txt --ssh-signature body.txt.sig"
     )]
     Approve(WithState<SignOrSend<ApproveArgs>>),
     /// Reject a payment; one eligible approver is enough

@@ -5,6 +5,8 @@ pub(super) mod names;
 pub(super) mod opaque;
 mod readings;
 
+use std::path::Path;
+
 use quorate_client::{Client, RequestId, Review, State, status::Reason};
 use quorate_evidence::payload::transfer_of;
 use quorate_policy::{
@@ -18,7 +20,10 @@ use quorate_policy::{
 use serde_json::json;
 
 use self::{names::Names, opaque::ExpectedFile};
-use super::{request, transfer::report};
+use super::{
+    request,
+    transfer::{self, report},
+};
 use crate::{
     args::{DecideArgs, opaque::ApproveArgs},
     context::Context,
@@ -32,6 +37,16 @@ use crate::{
 /// `quorate approve`. Fails if the request cannot be decoded locally, or if a node decodes it
 /// differently.
 pub(crate) async fn approve(context: &Context, args: &ApproveArgs) -> Result<Reply, Fail> {
+    let subject = &args.decision.request.id;
+    let file = Path::new(subject);
+    if let Some(initiator) = &args.initiator {
+        return Box::pin(transfer::approve::run(context, args, file, initiator)).await;
+    }
+    if subject.parse::<RequestId>().is_err() && file.is_file() {
+        return Err(Fail::new(Exit::Usage, "a payout file needs its initiator")
+            .hint("add --initiator, and the options by which `transfer import` read the file"));
+    }
+
     let namespace = &args.namespace;
     let expected = args.compare.as_deref().map(|path| ExpectedFile { path, namespace });
     decide(context, &args.decision, Decision::Approve, expected).await
@@ -63,10 +78,7 @@ async fn decide(
     let names = Names::of(&client, &review).await.unwrap_or_default();
     opaque::show_text(context.output, review.intent());
     show(context, &review, &names, decision);
-    if let Some(objection) = review.readings().and_then(SummaryComparison::objection) {
-        return Err(Fail::new(Exit::Security, objection)
-            .hint("nothing was signed; tell the operators. `quorate reject` still works"));
-    }
+    check_agreement(&review)?;
 
     let mut warnings = json!([]);
     if decision == Decision::Approve {
@@ -85,6 +97,29 @@ async fn decide(
         review.readings().map(|comparison| readings::object(comparison, review.rendered()));
     let reply = reply.field("readings", json!(compared));
     Ok(reply.field("recipient_warnings", warnings))
+}
+
+fn check_agreement(review: &Review) -> Result<(), Fail> {
+    match review.readings().and_then(SummaryComparison::objection) {
+        Some(objection) => Err(Fail::new(Exit::Security, objection)
+            .hint("nothing was signed; tell the operators. `quorate reject` still works")),
+        None => Ok(()),
+    }
+}
+
+/// Shows what the nodes confirm about a request, and fails if their summaries prevent an approval.
+pub(super) async fn compare_with_nodes(
+    context: &Context,
+    client: &Client,
+    id: RequestId,
+) -> Result<(), Fail> {
+    let review = client.review_with_readings(id).await?;
+    if let Some(readings) = review.readings() {
+        readings::show(context.output, readings);
+    }
+    let names = Names::of(client, &review).await.unwrap_or_default();
+    names.lines.iter().for_each(|line| context.output.must_see(&format!("      {line}")));
+    check_agreement(&review)
 }
 
 /// Replaces a refusal for lack of authorisation if its cause is the request's initiator, and not
@@ -214,19 +249,24 @@ fn show(context: &Context, review: &Review, names: &Names, decision: Decision) {
         names.lines.iter().for_each(|line| output.must_see(&format!("      {line}")));
     }
 
-    // Missing approvals without named approvers are a demand of the risk gate.
-    let is_from_gate = |reason: &&Reason| {
-        reason.code == Code::ApprovalsMissing.as_str() && reason.remedy.is_empty()
-    };
-    for reason in review.status().reasons.iter().filter(is_from_gate) {
-        let text: String =
-            reason.message.chars().filter(|c| matches!(c, ' '..='~')).take(400).collect();
+    for text in gate_demands(&review.status().reasons) {
         output.must_see(&format!("The coordinator reports that {text}"));
     }
 
     if let Some(readings) = review.readings() {
         readings::show(output, readings);
     }
+}
+
+/// Returns the risk gate's reasons for demanding approvals.
+pub(super) fn gate_demands(reasons: &[Reason]) -> impl Iterator<Item = String> {
+    // Missing approvals without named approvers are a demand of the risk gate.
+    let is_from_gate = |reason: &&Reason| {
+        reason.code == Code::ApprovalsMissing.as_str() && reason.remedy.is_empty()
+    };
+    reasons.iter().filter(is_from_gate).map(|reason| {
+        reason.message.chars().filter(|c| matches!(c, ' '..='~')).take(400).collect::<String>()
+    })
 }
 
 /// Shows the transfer's current state and transactions. Refuses a retry without a conflict key.
@@ -253,7 +293,11 @@ async fn show_retried_transfer(
     Ok(())
 }
 
-fn confirm(context: &Context, args: &DecideArgs, decision: Decision) -> Result<(), Fail> {
+pub(super) fn confirm(
+    context: &Context,
+    args: &DecideArgs,
+    decision: Decision,
+) -> Result<(), Fail> {
     // With --ssh-body the signing happens in ssh-keygen, between two runs of this command.
     if args.yes || args.person.ssh_body.is_some() {
         return Ok(());

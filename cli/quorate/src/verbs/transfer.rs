@@ -1,5 +1,6 @@
 //! `quorate transfer`.
 
+pub(super) mod approve;
 mod balances;
 mod dry_run;
 mod import;

@@ -22,7 +22,7 @@ use tokio::{
 };
 
 use super::{
-    REPEAT_HINT, active_policy, dry_run, is_done, is_unpaid, no_initiator, open_initiator,
+    REPEAT_HINT, active_policy, approve, dry_run, is_done, is_unpaid, no_initiator, open_initiator,
     read_pages,
     repeats::{possible_repeats, refuse_conflicts, refuse_repeats},
     results::{self, PayoutRow},
@@ -34,13 +34,11 @@ use crate::{
     fail::{Exit, Fail},
     lifetime::Lifetime,
     output::{Progress, Reply},
-    payouts,
+    payouts::{self, PAYOUT_FILE},
     recipient_warnings::RecipientWarnings,
     terminal,
 };
 
-/// The size limit of a payout file.
-const PAYOUT_FILE: u64 = 16 << 20;
 /// The number of rows that are looked up or sent at once. Each of those calls waits for the nodes.
 const CONCURRENT_CALLS: usize = 64;
 /// The number of transfers that are watched at once. The coordinator reads each at every change.
@@ -58,7 +56,7 @@ const UNREACHABLE_PATIENCE: Duration = Duration::from_secs(10);
 /// The most transfers, from the newest, among which repeated payments are sought.
 const RECENT_TRANSFERS: u32 = 20_000;
 /// The most transfers of one row. Each follows one that is void or failed.
-const MAX_TRANSFERS_PER_ROW: u8 = 9;
+pub(super) const MAX_TRANSFERS_PER_ROW: u8 = 9;
 
 /// The handling of a row whose transfers are all closed and unpaid.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -72,8 +70,8 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     let initiator = args.options.initiator.initiator.as_deref().ok_or_else(no_initiator)?;
     let client = context.connect("client").await?;
     let policy = active_policy(&client).await?;
-    let mut file = payouts::read(&bytes, &policy, args, initiator)
-        .map_err(|error| Fail::invalid(format_args!("{}: {error}", args.file.display())))?;
+    let fee_cap = args.options.fee_cap.as_deref();
+    let mut file = payouts::read(&args.file, &bytes, &policy, &args.reading, initiator, fee_cap)?;
     shortened(&file.notes).lines().for_each(|note| context.output.must_see(note));
 
     let lifetime = Lifetime::new(&client, args.options.valid_for).await?;
@@ -92,9 +90,9 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     if !args.allow_repeats && rows.iter().any(PayoutRow::is_unsent) {
         let mut query = TransferQuery::default();
         query.limit = RECENT_TRANSFERS;
-        query.wanted = possible_repeats(&rows, args.batch.as_deref());
+        query.wanted = possible_repeats(&rows, args.reading.batch.as_deref());
         let (recent, _) = retrying(|| read_pages(&client, query.clone())).await?;
-        refuse_repeats(&rows, args.batch.as_deref(), &recent, now_ms()?)?;
+        refuse_repeats(&rows, args.reading.batch.as_deref(), &recent, now_ms()?)?;
     }
 
     let totals = results::totals(&policy, &rows);
@@ -125,6 +123,8 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         let submit = |row| submit(client.clone(), Arc::clone(&key), row);
         outcome = for_each_row(&mut rows, CONCURRENT_CALLS, bar("sending"), submit).await;
     }
+    // Before the wait, so that approvers can be asked meanwhile.
+    let approve_with = approve::suggest(context.output, args, initiator, &rows);
     if outcome.is_ok() && args.options.wait > 0 {
         save(&rows)?;
         let started = Instant::now();
@@ -135,7 +135,8 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
 
     save(&rows)?;
     outcome.map_err(|fail| stopped_midway(fail, &rows))?;
-    Ok(annotate(results::reply(&totals, &rows, args.options.until)))
+    let reply = results::reply(&totals, &rows, args.options.until);
+    Ok(annotate(reply).field("approve_with", approve_with.into()))
 }
 
 /// Adds to a failure how many rows may already be paid.
@@ -151,7 +152,7 @@ fn stopped_midway(fail: Fail, rows: &[PayoutRow]) -> Fail {
 }
 
 /// Finds the warnings about the rows that this run would send.
-async fn check_recipients(
+pub(super) async fn check_recipients(
     client: &Client,
     policy: &Document,
     rows: &[PayoutRow],
@@ -204,7 +205,7 @@ where
     }
 }
 
-async fn retrying<T, F>(call: impl Fn() -> F) -> Result<T, Error>
+pub(super) async fn retrying<T, F>(call: impl Fn() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {

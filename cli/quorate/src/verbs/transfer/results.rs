@@ -111,27 +111,33 @@ pub(super) fn totals(policy: &Document, rows: &[PayoutRow]) -> Totals {
 }
 
 impl Totals {
+    /// Returns a line for each wallet and asset, in which `what` follows the number of rows.
+    pub(super) fn sums(&self, what: &str) -> impl Iterator<Item = String> {
+        self.new.iter().map(move |Total { wallet, count, text, .. }| {
+            format!("{count:>6} {what} from {wallet}, in total {text}")
+        })
+    }
+
     pub(super) fn lines(&self) -> Vec<String> {
-        let new = self.new.iter().map(|Total { wallet, count, text, .. }| {
-            format!("{count:>6} new from {wallet}, in total {text}")
-        });
         // The date exposes a batch name or references that are reused from an old payout.
         let earlier = self.earlier.iter().min().map(|first_ms| {
             let count = self.earlier.len();
             let first = format_utc(*first_ms);
             format!("{count:>6} already sent, the first at {first}; they are not sent again")
         });
-        new.chain(earlier).collect()
+        self.sums("new").chain(earlier).collect()
     }
 
-    fn object(&self, rows: &[Value]) -> Value {
+    /// The JSON field `totals`.
+    pub(super) fn to_json(&self) -> Value {
         let totals = self.new.iter().map(|total| {
             json!({"wallet": total.wallet, "asset": total.asset.to_string(), "count": total.count, "amount": total.amount.to_string()})
         });
-        json!({
-            "totals": Vec::from_iter(totals), "sent_earlier": self.earlier.len(),
-            "rows": rows,
-        })
+        totals.collect()
+    }
+
+    fn object(&self, rows: &[Value]) -> Value {
+        json!({"totals": self.to_json(), "sent_earlier": self.earlier.len(), "rows": rows})
     }
 }
 
