@@ -29,5 +29,6 @@ mod revert;
 mod secrets;
 mod snapshots;
 mod stops;
+mod time_locks;
 mod transfers;
 mod versions;

@@ -94,6 +94,7 @@ mod statements;
 mod stops;
 mod substituted_keys;
 mod sweeps;
+mod time_locks;
 mod tour;
 mod transfer_commands;
 mod verbs;

@@ -1,4 +1,4 @@
-//! Chooses default lifetimes that outlast the policy's delays.
+//! Chooses default lifetimes that outlast the policy's delays and the waits for its hours.
 
 use std::time::{Duration, Instant};
 
@@ -34,8 +34,8 @@ impl Delays {
         let of_budgets = policy.as_ref().map(escalation_rules).unwrap_or_default();
         let of_policy = policy.iter().flat_map(Document::rules).chain(&of_budgets);
         let of_restrictions = restrictions.iter().flatten().filter_map(|it| it.restriction.rule());
-        let delaying = of_policy.chain(of_restrictions).filter(|rule| rule.delay.as_ms() > 0);
-        Ok(Self(delaying.cloned().collect()))
+        let can_delay = |rule: &&Rule| rule.delay.as_ms() > 0 || rule.hours.is_some();
+        Ok(Self(of_policy.chain(of_restrictions).filter(can_delay).cloned().collect()))
     }
 
     /// Returns the result of [`lifetime_with_delay`] for these rules.

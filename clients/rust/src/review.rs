@@ -7,9 +7,9 @@ use quorate_policy::{
     context::{DecodeContext, SummaryVersion},
     decode::request::decode_payload,
     document::{Document, PolicyHash},
-    evaluate::approval_times::has_approval_delay,
     family::WalletRef,
     intent::Intent,
+    lifetime::has_open_ended_wait,
     reading::{
         SignedNodeSummary, TransactionSummary,
         summary::{Summaries, Summary, details, version_of},
@@ -40,8 +40,8 @@ pub struct Review {
     readings: Option<SummaryComparison>,
     /// The cluster file without the nodes that the policy has retired.
     cluster: ClusterFile,
-    /// Whether the policy has a delay that runs from approval.
-    has_approval_delay: bool,
+    /// Whether the policy has hours, or a delay that runs from approval.
+    has_open_ended_wait: bool,
     /// Whether this program could parse the policy. If not, its lines may lack the policy's names.
     knows_policy: bool,
 }
@@ -102,7 +102,7 @@ impl Review {
     #[doc(hidden)]
     #[must_use]
     pub fn delay_end_ms(&self) -> u64 {
-        delay_end_ms(&self.intent, self.status.needs.as_ref(), self.has_approval_delay)
+        delay_end_ms(&self.intent, self.status.needs.as_ref(), self.has_open_ended_wait)
     }
 
     /// The intent.
@@ -150,9 +150,9 @@ impl Review {
 /// Returns the latest time at which a request's delay can end, in Unix milliseconds.
 #[doc(hidden)]
 #[must_use]
-pub fn delay_end_ms(intent: &Intent, needs: Option<&Needs>, has_approval_delay: bool) -> u64 {
-    // A delay from approval has no known end until the last approval has arrived.
-    if has_approval_delay {
+pub fn delay_end_ms(intent: &Intent, needs: Option<&Needs>, has_open_ended_wait: bool) -> u64 {
+    // Such a wait has no known end until the last approval has arrived.
+    if has_open_ended_wait {
         return intent.expires_ms;
     }
     // The coordinator reports the delay, so the signed expiry of the request bounds it.
@@ -198,7 +198,7 @@ impl Client {
         // cannot parse the policy to get its names.
         let document = Document::parse(&info.document);
         let knows_policy = document.is_ok();
-        let has_approval_delay = document.as_ref().is_ok_and(has_approval_delay);
+        let has_open_ended_wait = document.as_ref().is_ok_and(has_open_ended_wait);
         let (summaries, cluster) = match document {
             Ok(document) => (
                 Summaries::new(&document, &intent, &wallet).map_err(undecodable)?,
@@ -214,7 +214,7 @@ impl Client {
             summaries,
             readings: None,
             cluster,
-            has_approval_delay,
+            has_open_ended_wait,
             knows_policy,
         })
     }

@@ -1855,7 +1855,7 @@ export interface components {
             /** @description The steps after the index. Left out if there are none. */
             suffix?: number[];
         };
-        /** @description The delay of a rule, a budget or a restriction. A request's lifetime must include it. */
+        /** @description The longest wait under a rule, a budget or a restriction. A request's lifetime must include it. */
         WalletDelay: {
             /** Format: int64 */
             delay_ms: number;

@@ -241,6 +241,10 @@ impl LedgerView for QuotaPlanner<'_> {
         self.case.ledger.earlier(conflict_keys, now_ms)
     }
 
+    fn has_signed(&self, conflict_keys: &[ConflictKey]) -> bool {
+        self.case.ledger.has_signed(conflict_keys)
+    }
+
     fn weigh(&self, demand: &LimitDemand, conflict_keys: &[ConflictKey]) -> Option<LimitOutcome> {
         self.weigh_in_units(demand, conflict_keys, &|amount| amount.to_string())
     }

@@ -316,8 +316,8 @@ impl Approved {
         decode::assemble(self.pass.chain, raw, keys, &self.pass.path, signatures)
     }
 
-    /// The earlier request whose approvals were counted for this one. Other parties need them to
-    /// reach the same verdict.
+    /// The earlier request whose approvals were counted for this one, or whose signature exempts it
+    /// from the hours. Other parties need that request to reach the same verdict.
     #[must_use]
     pub const fn replaced(&self) -> Option<&[u8; 32]> {
         self.pass.replaced.as_ref()

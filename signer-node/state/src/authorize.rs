@@ -30,7 +30,7 @@ use quorate_policy::chain::{Chain, implementation};
 use quorate_policy::conflict::ConflictKey;
 use quorate_policy::evaluate::attempt::FirstSeen;
 use quorate_policy::evaluate::entry::evaluate_with;
-use quorate_policy::evaluate::{Approved, Code, Facts, Fraction, Reason, Verdict};
+use quorate_policy::evaluate::{Approved, Code, Facts, Fraction, Needs, Reason, Verdict};
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::ledger::EarlierRequest;
 use quorate_policy::payload::PayloadKind;
@@ -56,7 +56,10 @@ use crate::requests::attempts::AttemptFacts;
 use crate::requests::idempotency::Quorum;
 use crate::requests::intents::SeenIntent;
 use crate::rows::Change;
-use crate::time::{IntentExt as _, MAX_SKEW, NowExt as _, WallTime};
+use crate::time::{IntentExt as _, MAX_SKEW, NowExt as _, TimeSpan, WallTime};
+
+/// The time after the end of a rule's hours in which a signature that has begun may be completed.
+const CLOSING_MARGIN: TimeSpan = TimeSpan::from_ms(10_000);
 
 /// The evidence that a coordinator presents for a signature.
 pub struct SigningEvidence<'a> {
@@ -204,6 +207,7 @@ impl<S> State<S> {
         );
         let earlier = self.earlier_version(now, evidence, public, peer_times)?;
         let attempt = self.requests.check_attempt(&self.limits, now, signed)?;
+        let has_signed = self.has_signed_version(signed, &attempt, earlier.as_ref());
 
         let threshold = public.params().threshold();
         // Fewer nodes than this are dishonest (specification, 9.4).
@@ -219,6 +223,7 @@ impl<S> State<S> {
             role,
             shown_key_of: if knows_key { None } else { Some(signed.intent()) },
             earlier,
+            has_signed,
             reached_at: WallTime::from_ms(self.governance.book().reached(&now.into())),
         };
 
@@ -307,6 +312,22 @@ impl<S> State<S> {
         }))
     }
 
+    /// Returns whether this node has released a share for the payment that a request bumps. A
+    /// reservation proof does not count.
+    fn has_signed_version(
+        &self,
+        signed: &SignedIntent,
+        attempt: &AttemptFacts,
+        earlier: Option<&EarlierRequest>,
+    ) -> bool {
+        // The coordinator chooses `earlier`, and the policy compares it only with a raw request.
+        if PayloadKind::of(&signed.intent().raw_tx).is_some() {
+            return self.requests.has_signed_rounds(attempt);
+        }
+        let ledger = self.limits.ledger();
+        earlier.is_some_and(|earlier| ledger.may_be_signed(&RequestDigest::of(&earlier.signed)))
+    }
+
     /// Reserves a request's quota. `packages` has the hash of each signing package for which a
     /// signature share will be released, and is empty for a reservation proof.
     ///
@@ -382,7 +403,7 @@ impl<S> State<S> {
                     .with_reasons(describe_reasons(&denied.reasons)))
             }
             // Other nodes may have enough of the budget left, so no approval need be missing.
-            Verdict::Needs(needs) if needs.reasons.iter().any(|it| it.code == Code::Limit) => {
+            Verdict::Needs(needs) if lacks_budget_quota(&needs, now) => {
                 let message = "the request exceeds this node's quota of a budget";
                 Err(NodeRefusal::new(FailureCode::Limit, message, INSUFFICIENT_QUOTA_HINT)
                     .with_reasons(describe_reasons(&needs.reasons)))
@@ -420,8 +441,8 @@ impl<S> State<S> {
         quorum.check(limits, now, &nodes)
     }
 
-    /// Refuses if a freeze, the request's expiry, a new policy or a change of the key has overtaken
-    /// an authorization.
+    /// Refuses if a freeze, the request's expiry, the end of its hours, a new policy or a change of
+    /// the key has overtaken an authorization.
     pub fn check_unchanged(
         &self,
         approved: &Approved,
@@ -440,6 +461,11 @@ impl<S> State<S> {
         // This is also the earliest expiry of an attempt's transfers.
         if WallTime::from_ms(approved.expires_ms()) <= now.wall_time() {
             return Err(NodeRefusal::denied("the intent expired meanwhile"));
+        }
+        let closes_at = approved.closes_ms().map(WallTime::from_ms);
+        if closes_at.is_some_and(|closes_at| closes_at + CLOSING_MARGIN <= now.wall_time()) {
+            let message = "the request's hours ended meanwhile";
+            return Err(NodeRefusal::new(FailureCode::NotYet, message, "ask again when they open"));
         }
         if self.governance.active(&now)?.hash() != approved.policy() {
             return Err(NodeRefusal::stale("another policy came into force meanwhile"));
@@ -461,6 +487,15 @@ impl<S> State<S> {
 fn chain_accepts(chain: Chain, purpose: Purpose) -> bool {
     let schemes = implementation(chain.family()).info().schemes;
     schemes.iter().any(|scheme| scheme.as_str() == purpose.as_str())
+}
+
+/// Returns whether a request waits for a budget, and not just for the last moments of a delay. A
+/// delay ends slightly later here than at the coordinator, which saw the request first.
+fn lacks_budget_quota(needs: &Needs, now: Now) -> bool {
+    let has = |code| needs.reasons.iter().any(|reason| reason.code == code);
+    let ends_soon = WallTime::from_ms(needs.not_before_ms) <= now.wall_time() + MAX_SKEW;
+    let is_almost_due = needs.groups.is_empty() && has(Code::Delay) && ends_soon;
+    has(Code::Limit) && !is_almost_due
 }
 
 fn describe_reasons(reasons: &[Reason]) -> Vec<String> {

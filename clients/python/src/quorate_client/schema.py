@@ -926,7 +926,7 @@ class WalletChildren(BaseModel):
 
 class WalletDelay(BaseModel):
     """
-    The delay of a rule, a budget or a restriction. A request's lifetime must include it.
+    The longest wait under a rule, a budget or a restriction. A request's lifetime must include it.
     """
 
     model_config = ConfigDict(

@@ -162,6 +162,11 @@ impl TransferRecord {
         self.attempts.iter().any(|attempt| self.is_signed(attempt))
     }
 
+    /// Returns whether the current round has a signed attempt that may pay the transfer.
+    pub(crate) fn has_signed_round(&self) -> bool {
+        self.payable().any(|attempt| attempt.round == self.round() && self.is_signed(attempt))
+    }
+
     /// Returns whether a signed attempt may pay the transfer, or may have paid it.
     pub(crate) fn has_payable_signature(&self) -> bool {
         self.payable().any(|attempt| self.is_signed(attempt))

@@ -47,10 +47,6 @@ impl TransferRecord {
             || self.has_payable_signature()
             || self.closing.obstacle.is_some();
 
-        let round = self.round();
-        let is_signed =
-            self.payable().any(|attempt| attempt.round == round && self.is_signed(attempt));
-
         // The first matching arm decides, so a payment in a block outranks every other fact.
         match self.chain_outcome() {
             Some(ReportOutcome::Final) => TransferState::Final,
@@ -59,7 +55,7 @@ impl TransferRecord {
             _ if self.is_closed() => TransferState::Void,
             Some(ReportOutcome::Unpaid) => TransferState::Unknown,
             Some(ReportOutcome::Sent) => TransferState::Sent,
-            _ if is_signed => TransferState::Signed,
+            _ if self.has_signed_round() => TransferState::Signed,
             _ if !self.accepts_attempts() && is_unknown => TransferState::Unknown,
             _ if self.is_allowed() && self.progress.is_announced => TransferState::Approved,
             _ => TransferState::Waiting,

@@ -75,16 +75,18 @@ pub(super) fn find(
     }
 }
 
-/// Returns whether the request makes the same payments as an earlier version that this party has
-/// signed.
-pub(super) fn bumps_signed_payment(
+/// Returns the id of the earlier version, if it makes the same payments and this party has signed it.
+pub(super) fn signed_version(
     evaluation: &Evaluation<'_>,
     request: &Request<'_>,
     signed: &SignedIntent,
-) -> bool {
-    request.remarks.purpose.is_some()
-        && evaluation.facts.ledger.has_signed(&request.transaction.conflicts)
-        && replaced_request(evaluation, request, signed).is_some()
+) -> Option<[u8; 32]> {
+    let conflict_keys = &request.transaction.conflicts;
+    if request.remarks.purpose.is_none() || !evaluation.facts.ledger.has_signed(conflict_keys) {
+        return None;
+    }
+    let (earlier, _) = replaced_request(evaluation, request, signed)?;
+    Some(earlier.signed.digest())
 }
 
 /// Returns the live request that this one bumps or cancels, as stored and as decoded.

@@ -42,8 +42,10 @@ pub(super) fn decide<'a>(
     }
 
     let (mut matched, mut demands) = evaluation.check_rules(&request, &mut denials);
+    let mut bumped = None;
     matched.skip_hours_if(|| {
-        request.is_cancellation() || earlier::bumps_signed_payment(evaluation, &request, signed)
+        bumped = earlier::signed_version(evaluation, &request, signed);
+        bumped.is_some() || request.is_cancellation()
     });
     let gate_outcome =
         gate::check(document, intent, &request, statements, facts, &mut matched, &mut denials);
@@ -88,7 +90,7 @@ pub(super) fn decide<'a>(
             Payload::Completed(message) => Some(message),
             Payload::Unchanged | Payload::Open => None,
         },
-        replaced: predecessor.map(|predecessor| predecessor.signed.digest()),
+        replaced: predecessor.map(|predecessor| predecessor.signed.digest()).or(bumped),
         ..pass
     }))
 }

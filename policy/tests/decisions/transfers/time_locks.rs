@@ -10,6 +10,7 @@ use quorate_policy::document::hours::{Hours, next_closing, zone_rule_of};
 use quorate_policy::document::incomplete::read_draft;
 use quorate_policy::governance::{Change, classify};
 use quorate_policy::ledger::{EarlierRequest, LedgerView, ScopeKey};
+use quorate_policy::lifetime::lifetime_with_delay;
 use quorate_policy::lint::budgets::lint_budgets;
 use quorate_policy::lint::{Level, Lint, lint};
 use quorate_policy::time::{format_utc, parse_utc};
@@ -195,6 +196,7 @@ fn a_request_waits_for_the_opening_and_is_signed_until_the_closing() {
         assert_eq!(party.approved(&request, &[]).closes_ms(), Some(CLOSING));
         assert_eq!(next_closing(party.policy.document(), now_ms), Some(CLOSING));
     }
+    assert_eq!(next_closing(party.policy.document(), OPENING - 1), Some(CLOSING));
     party.now_ms = CLOSING;
     party.assert_denied(&request, Code::Expired, "before all its hours are open");
 }
@@ -409,4 +411,16 @@ fn a_wait_alone_needs_a_bound_on_every_payment() {
     let valid = text(&[ANYWHERE, WAIT, CAP].concat());
     assert_refused(&valid.edit("'6h'", "'0s'"), "above", "has no delay");
     assert_refused(&valid.edit("schema = 4", "schema = 3"), "above", "needs schema 4");
+}
+
+#[test]
+fn a_default_lifetime_outlasts_a_delay_that_ends_before_a_weekend() {
+    let delayed = "[[rule]]\nid = 'slow'\neffect = 'allow'\nmatch = { to = 'any' }\ndelay = '6h'\n";
+    let document = parse(&text(&(office() + delayed)));
+    let wallet = document.wallets().keys().next().unwrap().as_str();
+    let lifetime =
+        lifetime_with_delay(core::time::Duration::ZERO, document.rules(), wallet, "alice");
+
+    // From Friday at 17:00 to Monday at 09:00 are 64 hours, and 65 when summer time ends.
+    assert!((6 + 65..=6 + 66).contains(&(lifetime.as_secs() / 3_600)), "{lifetime:?}");
 }

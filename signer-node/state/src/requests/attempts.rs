@@ -105,6 +105,13 @@ impl Requests {
             || self.intents.bound(&share_mark(id)).is_some()
     }
 
+    /// Returns whether a share may have been released in the round of each transfer that an attempt
+    /// pays. False for any other request.
+    pub(crate) fn has_signed_rounds(&self, facts: &AttemptFacts) -> bool {
+        let is_set = |mark: &Binding| self.intents.bound(&mark.name).is_some();
+        !facts.share_marks.is_empty() && facts.share_marks.iter().all(is_set)
+    }
+
     /// Returns whether this node has stopped signing a request, a transfer or a round.
     pub(crate) fn is_void(&self, limits: &LimitState, id: SubjectId) -> bool {
         self.intents.withdrawn(&id.as_request()) || limits.ledger().is_non_signing(&id)

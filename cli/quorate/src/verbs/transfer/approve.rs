@@ -18,8 +18,8 @@ use quorate_formats::{message::shortened, payouts::without_suffix};
 use quorate_policy::{
     approval::{Approval, Decision},
     document::{Document, PolicyHash},
-    evaluate::approval_times::has_approval_delay,
     intent::{Intent, SignedIntent},
+    lifetime::has_open_ended_wait,
     payload::TransferIntent,
     prepare::prepare,
     reading::{TransactionSummary, summary::Summary},
@@ -272,7 +272,7 @@ async fn sign(
             .hint("run `quorate login`, or pass --signing-key FILE")
     })?;
     let key = StatementKey::open(context, path)?;
-    let is_delayed = has_approval_delay(policy);
+    let is_delayed = has_open_ended_wait(policy);
     let length = u64::try_from(pending.len()).unwrap_or(u64::MAX);
     let progress = Progress::bar(context.output, length, "approving");
 

@@ -1,4 +1,5 @@
-//! Evaluates the live requests again at the start, and when governance records take effect.
+//! Evaluates the live requests again at the start, when governance records take effect, and when a
+//! rule's hours end.
 //!
 //! One pass runs at a time, in batches, so that new requests never queue behind it at the store's
 //! only writer. The changes during a pass share the next one.
@@ -13,7 +14,7 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_coordinator_store::{state::State, store::Record};
-use quorate_policy::chain::Address;
+use quorate_policy::{chain::Address, document::hours::next_closing};
 use tokio::sync::Notify;
 
 use super::{Requests, budgets::in_check_order, transfers::CHECK_BATCH};
@@ -47,6 +48,7 @@ impl Requests {
             let changes = std::mem::take(&mut *self.changes.due.lock());
             self.changes.pass_ms.store(clock::now_ms(), Ordering::SeqCst);
             self.governance.schedule_pending_records();
+            self.schedule_next_closing();
 
             let affected = if let Some(changed) = self.changed_addresses(&changes) {
                 self.requests_with_addresses(&changed)
@@ -64,6 +66,16 @@ impl Requests {
                 let evaluate = |id: &_| self.tasks.spawn(Arc::clone(&self).on_deadline(*id));
                 join_all(batch.iter().map(evaluate)).await;
             }
+        }
+    }
+
+    /// Schedules a pass for the next end of a rule's hours. It takes the ready transfers back, so
+    /// that the relayer uses up none of their rounds, and their wallets do not count as stalled.
+    fn schedule_next_closing(&self) {
+        if let Ok(policy) = self.governance.policy()
+            && let Some(closing_ms) = next_closing(policy.document(), clock::now_ms())
+        {
+            self.deadlines.add(closing_ms, Wake::AllRequests);
         }
     }
 

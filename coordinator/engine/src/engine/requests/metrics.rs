@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Instant};
 
 use quorate_coordinator_store::{state::State, store::Record};
 use quorate_core::id::Purpose;
+use quorate_proto::v1::{Failure, FailureCode};
 use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape, Tally, Timings};
 
 use super::Requests;
@@ -111,7 +112,10 @@ impl Requests {
             let record = &request.record;
             let count = live.entry(record.state).or_default();
             *count = count.saturating_add(1);
-            if matches!(record.state, State::Reserved | State::Signing) {
+            // The hours can end between a request's approval and its signature.
+            let failure_code = request.status.borrow().failure.as_ref().map(Failure::code);
+            let waits_for_time = failure_code == Some(FailureCode::NotYet);
+            if matches!(record.state, State::Reserved | State::Signing) && !waits_for_time {
                 longest_wait_ms =
                     now_ms.saturating_sub(record.status.updated_ms).max(longest_wait_ms);
             }

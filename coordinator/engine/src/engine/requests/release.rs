@@ -5,10 +5,12 @@ use std::sync::Arc;
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
+    ids::request_id_of,
     log,
     state::{Event, State},
     store::{EvidenceRow, Move, Record, Release, RequestId, StoreError},
 };
+use quorate_policy::transfers::initiator::embedded_intents;
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
@@ -17,6 +19,7 @@ use quorate_proto::{
 use super::{Requests, sign::TryOutcome};
 use crate::{
     clock,
+    engine::deadlines::{AT_ONCE, Wake},
     signing::{Culprit, Signed, SigningJob},
 };
 
@@ -72,6 +75,12 @@ impl Requests {
             Ok(record) => {
                 let record = self.update(record);
                 self.released.add(&record);
+                // The closing has taken the attempt's transfers back, but they may now be bumped.
+                if job.approved.closes_ms().is_some_and(|end_ms| end_ms <= clock::now_ms()) {
+                    for transfer in embedded_intents(job.approved.intent()) {
+                        self.deadlines.add(AT_ONCE, Wake::Request(request_id_of(&transfer)));
+                    }
+                }
                 log::info!(request = %record.id, wallet = record.status.wallet, signers = ?record.status.signers, "signature released");
                 TryOutcome::Ended
             }

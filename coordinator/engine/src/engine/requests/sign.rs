@@ -18,7 +18,7 @@ use quorate_coordinator_store::{
     transfer_machine::is_being_closed,
 };
 use quorate_io::backoff::Backoff;
-use quorate_policy::{governance::Installed, limit_counter::LimitCounter};
+use quorate_policy::{evaluate::Code, governance::Installed, limit_counter::LimitCounter};
 use quorate_proto::{
     non_signing::max_evidence,
     v1::{self, Failure, FailureCode},
@@ -100,6 +100,13 @@ fn reasons_to_wait(decision: Decision) -> Result<Vec<v1::Reason>, Setback> {
 
 /// Returns the failure of a request that waits for something other than quota.
 fn waiting_failure(reasons: Vec<v1::Reason>) -> Failure {
+    if !reasons.is_empty() && reasons.iter().all(|reason| reason.code == Code::Delay.as_str()) {
+        return Failure::new(FailureCode::NotYet, "the request waits for its hours or a delay")
+            .hint("it continues automatically, so do not send the payment again")
+            .reasons(
+                reasons.iter().map(|reason| format!("{}; {}", reason.message, reason.remedy)),
+            );
+    }
     match reasons.iter().find(|reason| reason.code == TOO_FEW_HOLDERS) {
         Some(reason) => too_few_nodes().reasons([reason.message.clone()]),
         None => no_longer_allowed(reasons),

@@ -18,8 +18,8 @@ use quorate_coordinator_store::{
 use quorate_policy::{
     approval::{Approval, Decision},
     document::PolicyHash,
-    evaluate::approval_times::has_approval_delay,
     governance::Installed,
+    lifetime::has_open_ended_wait,
     reading::{SignedNodeSummary, TransactionSummary},
     statement::{Statement, header::outlast_delay},
     tally::SummaryComparison,
@@ -173,8 +173,7 @@ impl Requests {
         let signed = decode_stored_intent(&record).map_err(from_store)?;
 
         let common = self.governance.statement_header(person, credential)?;
-        // A delay from approval has no known end until the last approval has arrived.
-        let delay_end_ms = if has_approval_delay(policy.document()) {
+        let delay_end_ms = if has_open_ended_wait(policy.document()) {
             record.expires_ms
         } else {
             record.status.needs.as_ref().map_or(0, |needs| needs.not_before_ms)

@@ -304,7 +304,7 @@ impl Requests {
         let stale = attempt.embedded.iter().filter(|record| is_ready(&record.status));
         join_all(stale.map(|record| self.reevaluate(record.id))).await;
 
-        let wallet_codes = [Code::Limit, Code::Frozen].map(Code::as_str);
+        let wallet_codes = [Code::Limit, Code::Frozen, Code::Delay].map(Code::as_str);
         if status.reasons.iter().any(|reason| wallet_codes.contains(&reason.code.as_str())) {
             self.reevaluate_wallet(&status.wallet);
         }

@@ -18,7 +18,7 @@ use quorate_policy::{
 use super::{
     Database, Deferred, RequestId, Row, StoreError, duplicates, legacy, params,
     read_cache::{BoundQuery, ReadCache},
-    to_sql,
+    to_sql, transfers,
 };
 use crate::store::bookings::Plan;
 
@@ -157,7 +157,31 @@ impl<'c> View<'c> {
             Ok(None)
         }
     }
+
+    /// Returns whether another request with one of these conflict keys is signed. Without keys,
+    /// returns whether the request is a transfer whose current round is.
+    fn is_payment_signed(&self, uses: &[ConflictKey]) -> Result<bool, StoreError> {
+        if uses.is_empty() && self.has_reserved_attempt {
+            let transfer = transfers::find(self.db, self.own)?;
+            return Ok(transfer.is_some_and(|transfer| transfer.has_signed_round()));
+        }
+
+        for (index, key) in uses.iter().enumerate() {
+            let name = key.digest();
+            let query = BoundQuery::new(SIGNED, params![name, self.own.as_bytes(), index == 0]);
+            if self.reads.row(query)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }
+
+/// Selects a released request other than `?2` with the conflict key `?1`. An attempt counts only if
+/// `?3` says that the key is the first, which stands for its rounds. Later rounds can share others.
+const SIGNED: &str = "SELECT 1 FROM request_conflict JOIN request ON request.id = request_conflict.request \
+     WHERE request_conflict.name = ?1 AND request.id <> ?2 AND request.state = 'released' \
+     AND (?3 = 1 OR NOT EXISTS (SELECT 1 FROM transfer_link WHERE linked = request.id)) LIMIT 1";
 
 /// Returns the part of a debit that is added to a running total. An unlimited allowance counts as
 /// 2^256 - 1, after which no other debit would fit, so at most 2^192 - 1 is recorded. The nodes
@@ -374,5 +398,9 @@ impl LedgerView for View<'_> {
 
     fn earlier(&self, uses: &[ConflictKey], now_ms: u64) -> Option<EarlierRequest> {
         self.replaced(uses, now_ms)
+    }
+
+    fn has_signed(&self, uses: &[ConflictKey]) -> bool {
+        self.or_on_error(self.is_payment_signed(uses), false)
     }
 }

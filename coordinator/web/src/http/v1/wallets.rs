@@ -5,6 +5,7 @@ use quorate_policy::{
     child_range::ChildRange,
     document::{AddressEntry, Document, children::children_of},
     id::WalletId,
+    lifetime::longest_waits,
     rule_keys::escalation_rules,
 };
 use quorate_proto::v1::{self as wire, FailureCode};
@@ -53,7 +54,7 @@ struct Wallet {
     delays: Option<Vec<WalletDelay>>,
 }
 
-/// The delay of a rule, a budget or a restriction. A request's lifetime must include it.
+/// The longest wait under a rule, a budget or a restriction. A request's lifetime must include it.
 #[skip_serializing_none]
 #[derive(Serialize, ToSchema)]
 struct WalletDelay {
@@ -64,17 +65,14 @@ struct WalletDelay {
 
 fn delays_of(document: &Document, wallet: &str) -> Option<Vec<WalletDelay>> {
     let of_budgets = escalation_rules(document);
+    let rules = document.rules().iter().chain(document.bounds()).chain(&of_budgets);
     let mut delays = Vec::new();
-    for rule in document.rules().iter().chain(document.bounds()).chain(&of_budgets) {
-        let wallets = rule.matches.wallets.as_ref();
-        let applies = wallets.is_none_or(|ids| ids.iter().any(|id| id.as_str() == wallet));
-        if applies && rule.delay.as_ms() > 0 {
-            let initiators = rule.matches.initiators.as_ref();
-            delays.push(WalletDelay {
-                delay_ms: rule.delay.as_ms(),
-                initiators: initiators.map(|ids| ids.iter().map(ToString::to_string).collect()),
-            });
-        }
+    for (rule, delay_ms) in longest_waits(rules, wallet) {
+        let initiators = rule.matches.initiators.as_ref();
+        delays.push(WalletDelay {
+            delay_ms,
+            initiators: initiators.map(|ids| ids.iter().map(ToString::to_string).collect()),
+        });
     }
     (!delays.is_empty()).then_some(delays)
 }

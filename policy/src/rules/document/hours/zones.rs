@@ -37,10 +37,11 @@ pub fn zone_rule_of(name: &str) -> Result<String, UnknownZone> {
     Err(UnknownZone { name, suggestion })
 }
 
-/// Returns the earliest closing among the rules' hours that are open at `ms`.
+/// Returns the first closing of any rule's hours after `ms`, whether or not they are open then.
 #[must_use]
 pub fn next_closing(document: &Document, ms: u64) -> Option<u64> {
-    document.rules().iter().filter_map(|rule| rule.hours.as_ref()?.closing(ms)).min()
+    let all = document.rules().iter().filter_map(|rule| rule.hours.as_ref());
+    all.filter_map(|hours| hours.closing(hours.next_opening(ms)?)).min()
 }
 
 impl Hours {

@@ -64,6 +64,8 @@ pub(crate) struct LimitCheck<'a> {
     pub(crate) shown_key_of: Option<&'a Intent>,
     /// An earlier version of the request, as presented in the call.
     pub(crate) earlier: Option<EarlierRequest>,
+    /// Whether this node has released a share for `earlier`, or in the rounds of an attempt.
+    pub(crate) has_signed: bool,
     /// The time that has certainly been reached since the policy was accepted.
     pub(crate) reached_at: WallTime,
 }
@@ -352,6 +354,10 @@ impl LedgerView for LimitCheck<'_> {
 
     fn earlier(&self, _uses: &[ConflictKey], _now_ms: u64) -> Option<EarlierRequest> {
         self.earlier.clone()
+    }
+
+    fn has_signed(&self, _uses: &[ConflictKey]) -> bool {
+        self.has_signed
     }
 
     fn reached(&self, now_ms: u64) -> u64 {

@@ -120,6 +120,7 @@ fn limit_check<'a>(
         role: LimitRole::Signer { signers: &SIGNERS, proofs: &NO_PROOFS },
         shown_key_of: None,
         earlier: None,
+        has_signed: false,
         reached_at: now.wall_time(),
     }
 }

@@ -19,7 +19,10 @@ use quorate_coordinator_store::{
 };
 use quorate_core::id::NodeId;
 use quorate_policy::{
-    document::relayer::{observer_key, relayer_of},
+    document::{
+        hours::next_closing,
+        relayer::{observer_key, relayer_of},
+    },
     evaluate::strict::may_be_strict,
     governance::Installed,
     intent::SignedIntent,
@@ -36,7 +39,10 @@ use quorate_proto::{
 use super::relearning::histories::has_complete_history;
 use crate::{
     clock,
-    engine::requests::{Requests, refunds::NODE_TIMEOUT},
+    engine::{
+        deadlines::{AT_ONCE, Wake},
+        requests::{Requests, refunds::NODE_TIMEOUT},
+    },
     keys::Key,
     links::{CallError, Link},
     tasks::join_all,
@@ -99,6 +105,8 @@ impl Requests {
             return Err(Failure::new(FailureCode::Denied, message).hint(hint));
         }
 
+        let has_hours = next_closing(policy.document(), now_ms).is_some();
+
         // The store applies the policy's rules to all observations of the round, in one
         // transaction.
         let policy_copy = Arc::clone(&policy);
@@ -113,6 +121,10 @@ impl Requests {
             return Err(Failure::new(FailureCode::Conflict, message).hint("read its status again"));
         }
 
+        // Only the signed round was exempt from the hours, and it may have ended now.
+        if has_hours {
+            self.deadlines.add(AT_ONCE, Wake::Request(id));
+        }
         self.feed.notify();
         Ok(id)
     }
