@@ -87,6 +87,7 @@ fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
         warnings.push(t.say("change.majority").to_owned());
     }
     warnings.extend(cautions.fresh_budgets.iter().map(|id| t.one("change.fresh_budget", id)));
+    warnings.extend(cautions.zone_mismatches.iter().cloned());
     if new.not_before_ms() > clock::now_ms() {
         warnings.push(t.one("change.not_before", format_utc(new.not_before_ms())));
     }
@@ -193,6 +194,9 @@ impl<'d> Wording<'d> {
                 t.fill("value.either", &[&first, &other])
             }
             (Value::HardCap, _) => t.say("value.hard_cap").to_owned(),
+            (Value::WithoutApproval(period), _) => {
+                t.one("value.without_approval", display::period(t, *period))
+            }
             (Value::Flag(true), _) => t.say("value.yes").to_owned(),
             (Value::Flag(false), _) => t.say("value.no").to_owned(),
             (Value::Limit(limit), _) => self.limit(limit),

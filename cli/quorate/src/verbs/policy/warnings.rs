@@ -46,6 +46,7 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
         all.extend(check_senders_kept(old, new).err().map(|error| error.to_string()));
     }
     all.extend(large_change_bounds(old, new));
+    all.append(&mut cautions.zone_mismatches);
     for id in &cautions.fresh_budgets {
         all.push(format!("budget {id} starts at zero: earlier payments do not count against it"));
     }
