@@ -1,6 +1,7 @@
 //! `approver`, `wallet`, `asset` and `limit` with `--draft`, which needs no cluster.
 
 mod budgets;
+mod hours;
 mod services;
 mod spellings;
 mod upgrade;

@@ -169,7 +169,7 @@ impl<'t> Editor<'t> {
 
     fn try_remove_key(&mut self, table: Cursor<'_>, key: &str) -> Option<()> {
         let (name, value) = table.0?.as_table_like()?.get_key_value(key)?;
-        let pair = name.span()?.start..value.span()?.end;
+        let pair = name.span()?.start..value.as_value()?.span()?.end;
         let end = self.after_comma(pair.end).unwrap_or(pair.end);
         let rest = self.text.get(end..self.line_end(end)?)?.trim_start();
         if rest.starts_with('#') {

@@ -13,6 +13,7 @@
 //! | [`wallet`] | adds a wallet with its rules and address list |
 //! | [`asset`] | lets a wallet pay a token |
 //! | [`limit`] | sets a wallet's spending limit |
+//! | [`hours`] | sets or removes a rule's working hours |
 //! | [`vault`] | names or removes a wallet's cold storage |
 //! | [`service`] | adds relayers, observers, watchers and sweepers |
 //! | [`node`] | retires a node; sets the quota holders |
@@ -41,6 +42,7 @@ mod draft;
 mod editor;
 mod error;
 pub mod grants;
+pub mod hours;
 pub mod import_abi;
 pub mod limit;
 pub mod node;

@@ -62,6 +62,34 @@ pub(crate) struct PolicyAcknowledgementsArgs {
     pub(crate) change: ChangeArgs,
 }
 
+/// `quorate policy hours`.
+#[derive(Debug, Args)]
+pub(crate) struct PolicyHoursArgs {
+    /// The allow rule; these hours replace any that it has
+    #[arg(value_name = "RULE")]
+    pub(crate) rule: RuleId,
+    /// The weekdays, such as mon-fri or mon,wed [default: all]
+    #[arg(long, value_name = "DAYS")]
+    pub(crate) days: Option<String>,
+    /// The local time at which signing starts [default: 00:00]
+    #[arg(long, value_name = "HH:MM")]
+    pub(crate) from: Option<String>,
+    /// The local time at which signing stops [default: 24:00]
+    #[arg(long, value_name = "HH:MM")]
+    pub(crate) until: Option<String>,
+    /// The days of the month, such as 25-31 or 1,15 [default: all]
+    #[arg(long, value_name = "DAYS")]
+    pub(crate) days_of_month: Option<String>,
+    /// The time zone, such as Europe/Berlin or UTC
+    #[arg(long, value_name = "NAME", required_unless_present = "remove")]
+    pub(crate) zone: Option<String>,
+    /// Remove the rule's hours
+    #[arg(long, conflicts_with_all = ["days", "from", "until", "days_of_month", "zone"])]
+    pub(crate) remove: bool,
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
+}
+
 /// A value of `acknowledgements` in a policy's `[ledger]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Acknowledgements {

@@ -42,7 +42,10 @@ const CERT: &[Section] = &[
 ];
 
 const POLICY: &[Section] = &[
-    ("Editing", &["show", "edit", "upgrade", "acknowledgements", "import-abi", "blocklist"]),
+    (
+        "Editing",
+        &["show", "edit", "upgrade", "acknowledgements", "hours", "import-abi", "blocklist"],
+    ),
     ("Checking", &["lint", "explain", "try", "test", "eval"]),
     ("Signing with files", &["sign", "activate"]),
     ("Governance records", &["export", "import"]),

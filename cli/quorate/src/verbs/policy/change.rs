@@ -8,6 +8,7 @@
 
 pub(in crate::verbs) mod acknowledgements;
 pub(in crate::verbs) mod approver;
+pub(in crate::verbs) mod hours;
 pub(in crate::verbs) mod import_abi;
 pub(in crate::verbs) mod node;
 pub(in crate::verbs) mod service;
