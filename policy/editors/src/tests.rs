@@ -4,11 +4,14 @@ use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain},
     document::{Document, PolicyHash, Rule, units::written::WrittenAmount},
+    governance::{Change, check_tightening, classify},
     id::WalletId,
+    limit_counter::standing,
+    lint::lint,
 };
 
 use crate::{
-    ApprovalTerms, Draft, ErrorKind, HolderKey, Spending,
+    ApprovalTerms, Draft, EditError, ErrorKind, HolderKey, Spending,
     approver::{NewKey, Removal, Suspension},
     asset::{NewToken, TokenContract},
     conditions::DAY,
@@ -65,6 +68,10 @@ fn spending(daily_limit: &str, approve_above: &str) -> Spending {
 
 /// The second version, with the Ethereum wallet `hot`.
 fn with_wallet() -> Draft {
+    add_wallet(&Draft::successor(policy().as_bytes()).unwrap()).unwrap()
+}
+
+fn add_wallet(draft: &Draft) -> Result<Draft, EditError> {
     let terms = PaymentTerms {
         spending: spending("5 ETH", "1 ETH"),
         list: Some(RecipientList::default()),
@@ -80,7 +87,7 @@ fn with_wallet() -> Draft {
         initiators: Vec::new(),
         purpose: Purpose::Payments(Box::new(terms)),
     };
-    wallet.apply(&Draft::successor(policy().as_bytes()).unwrap(), [7; 32]).unwrap()
+    wallet.apply(draft, [7; 32])
 }
 
 fn read(draft: &Draft) -> Document {
@@ -104,6 +111,52 @@ fn a_new_wallet_has_a_limit_approvals_and_a_list() {
     );
     assert_eq!(rule(&draft, "hot-large").require[0].min, 2);
     assert!(draft.notes.iter().any(|note| note.contains("list hot-recipients")));
+}
+
+/// Returns a policy with copies of the tables that adding a wallet writes. Adding each one in turn
+/// would parse the growing text hundreds of times.
+fn with_wallets(count: usize) -> Draft {
+    let one = with_wallet();
+    let (head, tables) = one.text().split_at(one.text().find("\n[[wallet]]").unwrap());
+    let copies = (0..count).map(|number| {
+        let tables = tables.replace("\"hot", &format!("\"customer-withdrawals-{number}"));
+        tables.replace(&hex::encode([7; 32]), &format!("{number:064x}"))
+    });
+    Draft::parse([head, &String::from_iter(copies)].concat()).unwrap()
+}
+
+#[test]
+fn a_policy_holds_500_wallets_with_their_rules_and_lists() {
+    let before = with_wallets(499);
+    let after = add_wallet(&before).unwrap();
+    let document = after.document();
+
+    assert_eq!(document.wallets().len(), 500);
+    assert_eq!(document.address_lists().len(), 500);
+    assert_eq!(document.rules().len(), 1000);
+    assert_eq!(standing(document).len(), 500);
+    let warnings = |draft: &Draft| {
+        lint(draft.document(), None).iter().filter(|warning| warning.rule.is_some()).count()
+    };
+    assert_eq!(warnings(&after), warnings(&with_wallet()).saturating_mul(500));
+
+    assert_eq!(classify(before.document(), document).change, Change::Loosen);
+    assert_eq!(classify(document, before.document()).change, Change::Tighten);
+    assert_eq!(check_tightening(document, before.document()), Ok(()));
+}
+
+#[test]
+fn the_bounds_on_rules_and_lists_are_those_of_the_reference() {
+    let error = add_wallet(&with_wallets(512)).unwrap_err();
+    assert!(error.message.contains("at most 512 address lists"), "{error}");
+
+    let with_rules = |count: usize| {
+        let rules = (0..count)
+            .map(|number| format!("[[rule]]\nid = 'r{number}'\neffect = 'deny'\nmatch = {{}}\n"));
+        Draft::parse([policy(), rules.collect()].concat())
+    };
+    assert_eq!(with_rules(1280).unwrap().document().rules().len(), 1280);
+    assert!(with_rules(1281).unwrap_err().to_string().contains("at most 1280"));
 }
 
 #[test]

@@ -97,8 +97,9 @@ use crate::rules::statement::MACHINE_CREDENTIAL;
 /// The maximum document size, in bytes.
 pub const MAX_DOCUMENT: usize = 1024 * 1024;
 
-/// The maximum number of rules in a document.
-pub const MAX_RULES: usize = 256;
+/// The maximum number of rules in a document: two for each of 500 wallets, and some for tokens and
+/// services. Classifying a change can compare every old rule with every new one.
+pub const MAX_RULES: usize = 1280;
 
 /// A parsed and validated policy document. [`crate::governance`] checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -44,23 +44,23 @@ pub(super) fn weaker_decoding(old: &Document, new: &Document, wallet: &Wallet) -
     let is_named = |asset| {
         new.assets().iter().any(|entry| (entry.chain, entry.asset) == (wallet.chain, asset))
     };
+    let allowing = Vec::from_iter(own_rules(new, id).filter(|rule| rule.effect == Effect::Allow));
     let token = before.difference(&after).copied().find(|token| {
         Kind::Erc20Transfer.moves(token)
             && !is_named(*token)
-            && own_rules(new, id).any(|rule| may_allow_transfer(rule, wallet, *token))
+            && allowing.iter().any(|rule| may_allow_transfer(rule, wallet, *token))
     })?;
     Some(format!(
         "{token} has no [[asset]], so wallet {id}'s payments of it may count as single items"
     ))
 }
 
-/// Returns whether a rule may allow a transfer of an ERC-20 token. A rule for a call or for typed
-/// data can allow the transfers inside it, whatever their kind and asset.
+/// Returns whether an allow rule may allow a transfer of an ERC-20 token. A rule for a call or for
+/// typed data can allow the transfers inside it, whatever their kind and asset.
 fn may_allow_transfer(rule: &Rule, wallet: &Wallet, token: Asset) -> bool {
     let Match { kinds, assets, contracts, types, .. } = &rule.matches;
     let matches_transfer = wallet.kinds.contains(&Kind::Erc20Transfer)
         && kinds.as_ref().is_none_or(|kinds| kinds.contains(&Kind::Erc20Transfer))
         && assets.as_ref().is_none_or(|assets| assets.contains(&token));
-    rule.effect == Effect::Allow
-        && (matches_transfer || contracts.is_specified() || types.is_some())
+    matches_transfer || contracts.is_specified() || types.is_some()
 }

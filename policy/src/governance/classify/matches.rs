@@ -250,8 +250,10 @@ impl<'m> Selection<'m> {
     pub(super) fn may_allow_wrapped(&self, coins: &Selection<'_>, semantics: Semantics) -> bool {
         let payers =
             self.wrapped_payers.get_or_init(|| wrapped_payers(self.document, self.rule, semantics));
+        // A rule without `wallet` has every wallet as a payer, so only the named ones are iterated.
         let wallets = coins.matches.wallets.as_ref();
-        payers.iter().any(|id| wallets.is_none_or(|wallets| wallets.contains(*id)))
+        !payers.is_empty()
+            && wallets.is_none_or(|wallets| wallets.iter().any(|id| payers.contains(id)))
             && !set_disjoint(self.matches.initiators.as_ref(), coins.matches.initiators.as_ref())
             && !self.names_other_destinations(coins)
     }

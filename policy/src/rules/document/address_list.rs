@@ -20,8 +20,8 @@ use crate::base::time::Period;
 use crate::base::toml_reader::Value;
 use crate::chains::types::{Asset, Chain};
 
-/// The maximum number of address lists in a document.
-const MAX_LISTS: usize = 64;
+/// The maximum number of address lists in a document. By default, each wallet has its own.
+const MAX_LISTS: usize = 512;
 
 /// The name of an address list.
 pub type ListId = RuleId;
@@ -55,7 +55,8 @@ impl AddressList {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ListTerms {
     list: AddressList,
-    adders: BTreeMap<PersonId, BTreeMap<CredentialId, CredentialKey>>,
+    /// Shared between the lists of one group, because each party keeps the terms of every version.
+    adders: Arc<BTreeMap<PersonId, BTreeMap<CredentialId, CredentialKey>>>,
     options: GroupOptions,
 }
 
@@ -87,18 +88,20 @@ impl Document {
     }
 
     pub(crate) fn list_terms(&self) -> BTreeMap<ListId, ListTerms> {
-        let terms = |list: &AddressList| {
+        let mut by_group = BTreeMap::new();
+        let mut terms = BTreeMap::new();
+        for (id, list) in &self.address_lists {
             let group = &list.add.group;
-            let people = self.people.values().filter(|person| person.groups.contains(group));
-            ListTerms {
-                list: list.clone(),
-                adders: people
-                    .map(|person| (person.id.clone(), person.credentials.clone()))
-                    .collect(),
-                options: self.group_options(group),
-            }
-        };
-        self.address_lists.iter().map(|(id, list)| (id.clone(), terms(list))).collect()
+            let adders = Arc::clone(by_group.entry(group).or_insert_with(|| {
+                let people = self.people.values().filter(|person| person.groups.contains(group));
+                let credentials =
+                    people.map(|person| (person.id.clone(), person.credentials.clone()));
+                Arc::new(BTreeMap::from_iter(credentials))
+            }));
+            let options = self.group_options(group);
+            terms.insert(id.clone(), ListTerms { list: list.clone(), adders, options });
+        }
+        terms
     }
 
     /// The entries of the lists. Only a document from a [`RecordSet`](crate::records::RecordSet) has any.

@@ -19,11 +19,7 @@ use crate::rules::scope_key::ScopeKey;
 pub fn standing(document: &Document) -> BTreeMap<LimitCounter, Amount> {
     let mut lowest = BTreeMap::new();
     for rule in document.rules().iter().chain(document.bounds()) {
-        let selected = rule.matches.wallets.as_ref();
-
-        // A rule that selects no wallets applies to all of them.
-        let wallets = document.wallets().values();
-        for wallet in wallets.filter(|wallet| selected.is_none_or(|ids| ids.contains(&wallet.id))) {
+        for wallet in document.wallets_matching(&rule.matches) {
             for (counter, maximum) in
                 rule.limits.iter().flat_map(|limit| counters_of(limit, wallet))
             {
