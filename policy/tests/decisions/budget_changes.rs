@@ -2,6 +2,7 @@
 //! No change that lets more be paid, sooner or with fewer approvals is a tightening.
 
 use quorate_policy::chain::Asset;
+use quorate_policy::document::incomplete::read_draft;
 use quorate_policy::governance::{Change, check_tightening, classify};
 use quorate_testkit::edit::EditText as _;
 
@@ -325,4 +326,24 @@ fn a_delay_from_approval_cannot_move_to_other_approvals() {
     let moved = requiring(TREASURY) + &second + delay;
     assert_loosens(&old, &moved, "the delay after the approvals of group treasury");
     assert_tightens(&old, &(old.clone() + &second));
+}
+
+#[test]
+fn moving_payments_into_the_lower_tier_of_the_recipe_is_a_loosening() {
+    let path =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/policies/recipes/replacing-tiers.toml");
+    let recipe = std::fs::read_to_string(path).unwrap();
+    let original = read_draft(recipe.as_bytes()).unwrap().document;
+
+    for (old, new) in [
+        ("\"50,000 USD\"", "\"60,000 USD\""),
+        ("\"5,000 USD\"", "\"4,000 USD\""),
+        ("[prices]", "[prices]\nUNI = '20 USD'"),
+        ("\nwindow = \"24h\"", "\nwindow = '12h'"),
+    ] {
+        let edited = read_draft(recipe.edit(old, new).as_bytes()).unwrap().document;
+        assert_eq!(classify(&original, &edited).change, Change::Loosen, "{new}");
+        // The other direction only takes payments away from the lower tier's approvers.
+        assert_eq!(classify(&edited, &original).change, Change::Tighten, "{new}");
+    }
 }
