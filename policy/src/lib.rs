@@ -157,7 +157,7 @@ pub use self::rules::{
 #[cfg(feature = "ethereum")]
 pub use self::tools::spending;
 #[cfg(not(quorate_node_only))]
-#[cfg(feature = "passkey")]
+#[cfg(all(feature = "ethereum", feature = "passkey"))]
 pub use self::tools::trial;
 #[cfg(not(quorate_node_only))]
 pub use self::tools::{

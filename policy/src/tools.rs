@@ -16,5 +16,5 @@ pub mod spending;
 pub mod tally;
 pub mod token;
 pub mod transaction_hash;
-#[cfg(feature = "passkey")]
+#[cfg(all(feature = "ethereum", feature = "passkey"))]
 pub mod trial;

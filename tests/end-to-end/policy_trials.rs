@@ -69,7 +69,7 @@ fn try_payment(policy: &str, flags: &str, exit: i32) -> Value {
 #[test]
 fn every_recipe_passes_its_cases() {
     let names = recipe_names();
-    assert_eq!(names.len(), 14);
+    assert_eq!(names.len(), 20);
     for name in names {
         run(&recipe(&name), &recipe(&format!("{name}.cases")), TEST, 0);
     }
@@ -336,5 +336,173 @@ fn a_recipient_may_be_a_link_that_agrees_with_the_payment() {
     for (link, cause) in [("@10", "for the network"), ("?value=2e18", "another amount")] {
         let (_, error) = run(&policy, "", &line(link), 3);
         assert!(error.contains(cause), "{error}");
+    }
+}
+
+const TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
+const POOL: &str = "0x87870Bca3F3fD6335C3F4ce8392D69350B4fA4E2";
+const PAYEE: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+const PAY: &str = "pay(address to,uint256 amount)";
+
+/// Returns a draft with an Ethereum wallet and one allow rule, which has these further keys.
+fn desk(rule: &str) -> String {
+    format!(
+        "person = [{{ id = 'ann', groups = ['desk'] }}, {{ id = 'cora', groups = ['cfo'] }}]\n\
+         [[wallet]]\nid = 'hot'\nchain = 'ethereum:1'\nmax_fee = '0.01 ETH'\n\
+         kinds = ['transfer', 'erc20_transfer', 'erc20_approve', 'contract_call', 'message']\n\
+         [[asset]]\nchain = 'ethereum:1'\nasset = 'erc20:{TOKEN}'\nname = 'USDC'\ndecimals = 6\n\
+         [[rule]]\nid = 'desk'\neffect = 'allow'\n{rule}\n"
+    )
+}
+
+/// Returns a file with a case of Ann's for each text of keys.
+fn cases(all: &[&str]) -> String {
+    case(&all.join("\n[[case]]\nname = 'next'\n"))
+}
+
+fn daily_usdc(max: &str) -> String {
+    format!(
+        "limits = [{{ scope = 'wallet', window = '24h', asset = 'erc20:{TOKEN}', max = '{max}' }}]"
+    )
+}
+
+#[test]
+fn allowances_and_permits_count_against_one_limit() {
+    let matches = format!("match = {{ kind = 'erc20_approve', to = ['{POOL}'] }}");
+    let policy = desk(&format!("{matches}\n{}", daily_usdc("1000 USDC")));
+    let file = cases(&[
+        &format!("allowance = 'unlimited USDC'\nto = '{POOL}'\nexpect = 'denied'\ncode = 'limit'"),
+        &format!("allowance = '600 USDC'\nto = '{POOL}'\nexpect = 'signed'"),
+        &format!("permit = '400 USDC'\nto = '{POOL}'\nexpect = 'signed'"),
+        &format!("permit = '1 USDC'\nto = '{POOL}'\nexpect = 'denied'\ncode = 'limit'"),
+        "after = '25h'\nallowance = '1 USDC'\nexpect = 'denied'\ncode = 'no_rule'",
+        &format!("amount = '1 USDC'\nto = '{POOL}'\nexpect = 'denied'\ncode = 'no_rule'"),
+    ]);
+    run(&policy, &file, TEST, 0);
+    try_payment(&policy, &format!("--initiator ann --permit 5_USDC --to {POOL}"), 0);
+
+    let (text, _) = run(&policy, "", EXPLAIN, 0);
+    assert!(text.contains("any initiator may grant an allowance or permit of"), "{text}");
+}
+
+#[test]
+fn a_call_is_decoded_by_its_rule() {
+    let policy = desk(&format!(
+        "match = {{ contract = '{POOL}', function = '{PAY}', fields = {{ to = '{PAYEE}' }} }}\n\
+         transfers = [{{ to = 'to', asset = 'erc20:{TOKEN}', amount = 'amount' }}]\n{}",
+        daily_usdc("10 USDC")
+    ));
+    let call = |arguments: &str, expected: &str| {
+        format!("contract = '{POOL}'\nfunction = '{PAY}'\narguments = [{arguments}]\n{expected}")
+    };
+    // The selector of `pay(address,uint256)`, the payee and one base unit.
+    let data = format!("0xc4076876{:0>64}{:064x}", PAYEE.trim_start_matches("0x"), 1);
+    let file = cases(&[
+        &call("'@caller', '1'", "expect = 'denied'\ncode = 'no_rule'"),
+        &call(&format!("'{PAYEE}', '9999999'"), "expect = 'signed'"),
+        &format!("contract = '{POOL}'\ndata = '{data}'\nexpect = 'signed'"),
+        &call(&format!("'{PAYEE}', '1'"), "expect = 'denied'\ncode = 'limit'"),
+    ]);
+    run(&policy, &file, TEST, 0);
+    try_payment(&policy, &format!("--initiator ann --contract {POOL} --data {data}"), 0);
+
+    let warns = |policy: &str| run(policy, "", EXPLAIN, 0).0.contains("any address");
+    let open = policy.edit(&format!(", fields = {{ to = '{PAYEE}' }}"), "");
+    assert!(!warns(&policy));
+    assert!(warns(&open));
+    assert!(!warns(&open.edit("to = 'to'", "to = '@contract'")));
+}
+
+#[test]
+fn raw_transactions_and_texts_are_decoded() {
+    // The signing data of the example in EIP-155, which pays 1 ETH.
+    let raw = "0xec098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a764000080018080";
+    let limit = "limits = [{ scope = 'wallet', window = '24h', asset = 'native', max = '2 ETH' }]";
+    let policy = desk(&format!("match = {{ kind = ['transfer', 'message'] }}\n{limit}"));
+    let file = cases(&[
+        "message = 'We own this address'\nexpect = 'signed'",
+        &format!("raw = '{raw}'\nexpect = 'signed'"),
+        "amount = '1 ETH'\nexpect = 'denied'\ncode = 'limit'",
+        "raw = '0xec09'\nexpect = 'denied'\ncode = 'undecodable'",
+    ]);
+    run(&policy, &file, TEST, 0);
+
+    let (text, _) = run(&policy, &case("raw = '0xec09'\nexpect = 'denied'"), TEST, 11);
+    assert!(text.contains("+ code: undecodable"), "{text}");
+}
+
+#[test]
+fn a_mistaken_operation_is_an_error() {
+    let policy = desk("match = { initiator = 'ann' }");
+    let call = format!("contract = '{POOL}'\nfunction = '{PAY}'");
+    let with_symbol = format!("{call}\narguments = ['@caller', '5 USDC']");
+    for (keys, cause) in [
+        ("allowance = '1 ETH'", "only ERC-20 tokens"),
+        ("allowance = '1 USDC'\npermit = '1 USDC'", "a case is one request"),
+        ("allowance = '1 USDC'\namount = '1 USDC'", "amount unknown key"),
+        ("raw = '0xe'", "two hex digits"),
+        ("message = 'hello'\npublic_key = '02'", "needs a public key"),
+        ("amount = '1 ETH'\ngate = 'refuse'", "no risk gate screens wallet hot"),
+        ("amount = '1 ETH'\nafter = '1h'\nat = '2027-02-01T00:00:00Z'", "a case has one time"),
+        (call.as_str(), "wrong number of arguments"),
+        (with_symbol.as_str(), "argument 2 is not of type uint256"),
+    ] {
+        let (_, error) = run(&policy, &case(&format!("{keys}\nexpect = 'denied'")), TEST, 3);
+        assert!(error.contains(cause), "{keys}: {error}");
+    }
+}
+
+#[test]
+fn a_case_has_the_answer_of_the_risk_gate() {
+    let policy = desk(
+        "match = { initiator = 'ann' }\n\
+         [gate]\nid = 'screen'\nask = [{ group = 'cfo', min = 1 }]\ntimeout = '30s'\nsilence = 'ask'",
+    );
+    let file = cases(&[
+        "amount = '1 ETH'\nexpect = 'signed'",
+        "amount = '1 ETH'\ngate = 'ask'\nexpect = 'waiting'\nneeds = 'cfo'",
+        "permit = '1 USDC'\ngate = 'refuse'\nexpect = 'denied'\nbecause = 'screen'",
+        "amount = '1 ETH'\ngate = 'silent'\napproved_by = 'cora'\nexpect = 'signed'",
+    ]);
+    run(&policy, &file, TEST, 0);
+}
+
+#[test]
+fn a_case_says_until_when_a_payment_waits() {
+    let policy = desk(
+        "match = { initiator = 'ann' }\n\
+         hours = { days = 'mon-fri', from = '09:00', until = '17:00', zone = 'Europe/Berlin' }",
+    );
+    // Berlin's clocks go forward on Sunday, 28 March 2027.
+    let saturday = "at = '2027-03-27T12:00:00+01:00'\namount = '1 ETH'";
+    let file = cases(&[
+        &format!("{saturday}\nexpect = 'waiting'\ndelay = '44h'\ncode = 'delay'"),
+        &format!("{saturday}\nexpect = 'signed'\nuntil = '2027-03-29T09:00:00+02:00'"),
+    ]);
+    run(&policy, &file, TEST, 0);
+
+    let (text, _) = run(&policy, &file.edit("+02:00", "+01:00"), TEST, 11);
+    assert!(text.contains("+ until: 2027-03-29T07:00:00Z"), "{text}");
+    let late = format!("{file}\n[[case]]\nname = 'late'\n{saturday}\nexpect = 'signed'");
+    let (text, _) = run(&policy, &late, TEST, 11);
+    assert!(text.contains("+ at: 2027-03-29T07:00:00Z"), "{text}");
+}
+
+#[test]
+fn time_locks_are_explained() {
+    let policy = desk(&format!(
+        "match = {{ asset = 'erc20:{TOKEN}' }}\n{}\n\
+         hours = {{ days = 'mon-fri', zone = 'Europe/Berlin' }}\n\
+         [[budget]]\nid = 'cap'\nmax = '900 USDC'\nwindow = '24h'\n\
+         [[budget]]\nid = 'small'\neach = '10 USDC'\nabove = {{ delay = '6h' }}",
+        daily_usdc("1000 USDC")
+    ));
+    let (text, _) = run(&policy, "", EXPLAIN, 0);
+    for sentence in [
+        "may pay, or grant an allowance or permit of, USDC",
+        "waits for its hours: Monday to Friday",
+        "a payment that does not fit waits 6 hours after submission",
+    ] {
+        assert!(text.contains(sentence), "{sentence}: {text}");
     }
 }

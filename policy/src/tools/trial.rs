@@ -1,18 +1,20 @@
 //! Tries payments under a policy, without keys or a cluster.
 //!
-//! A trial gives the policy stand-in keys, signs a transfer and its approvals with them, and calls
+//! A trial gives the policy stand-in keys, signs a request and its approvals with them, and calls
 //! the evaluator's dry run. The verdict is therefore the evaluator's own, and authorises nothing.
 //! The payments of one trial share a ledger and a clock.
 
 pub mod cases;
 mod keys;
 mod ledger;
+pub mod operation;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use self::keys::{StandInKeys, StandInSigner};
+use self::keys::{RealKey, StandInKeys, StandInSigner, address_at, gate_statement};
 use self::ledger::TrialLedger;
+use self::operation::{Builder, Operation, OperationError};
 use super::prepare::{PrepareError, Prepared, pasted_recipient, prepare};
 use crate::base::moment::Moment;
 use crate::base::record_id::{PolicyHash, RecordId};
@@ -21,8 +23,8 @@ use crate::base::time::Period;
 use crate::chains::intent::{Intent, IntentError, MAX_LIFETIME_MS, SignedIntent};
 use crate::chains::pasted::PastedAddress;
 use crate::chains::transaction::WalletKeys;
-use crate::chains::types::{Asset, Chain};
-use crate::rules::deposit::resolve_selector;
+use crate::chains::types::{Address, Asset, Chain};
+use crate::rules::deposit::{Sender, resolve_selector};
 use crate::rules::document::address_book::entry::{AddressListEntry, EntryError, Recipient};
 use crate::rules::document::address_book::index::{AcceptedAddition, derive_token_accounts};
 use crate::rules::document::address_book::record::{Addition, Header};
@@ -33,20 +35,23 @@ use crate::rules::evaluate::attempt::FirstSeen;
 use crate::rules::evaluate::explanation::{Explanation, Outflow, explain_timed, outflow_of};
 use crate::rules::evaluate::transfers::is_ready;
 use crate::rules::evaluate::{Code, Facts, Fraction, Missing, Reason};
+use crate::rules::gate::Answer;
 use crate::rules::statement::approval::{Approval, Decision};
 use crate::rules::statement::{self, SignedStatement, Statement, StatementError, StatementHeader};
 
 /// The policy that a trial's approvals name. No document has this hash.
 const NO_POLICY: PolicyHash = PolicyHash::from_bytes([0; 32]);
 
-/// A transfer to try, in the words of the person who asks.
+/// A request to try, in the words of the person who asks.
 #[derive(Clone, Debug, Default)]
 pub struct Payment {
     /// The person or machine that initiates it.
     pub initiator: String,
     /// The wallet's id, or a selector.
     pub wallet: String,
-    /// The amount with its unit.
+    /// The request, unless it is a transfer.
+    pub operation: Option<Operation>,
+    /// The amount of a transfer, or the coins of a call, with its unit; empty for none.
     pub amount: String,
     /// A pasted address or the label of an `[[address]]`. Without it, the recipient is a stand-in
     /// that is in no list but those of `listed_in`.
@@ -59,6 +64,33 @@ pub struct Payment {
     pub fee_cap: String,
     /// The time until it expires; by default the longest valid one.
     pub lifetime: Option<Period>,
+    /// The risk gate's reply; by default `go`.
+    pub gate: Option<GateReply>,
+    /// The real key of the sending address in hex, optionally after its scheme and a colon.
+    pub public_key: Option<String>,
+}
+
+/// The reply of the risk gate to a payment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GateReply {
+    /// It answers at once.
+    Answer(Answer),
+    /// Its timeout passes without an answer.
+    Silent,
+}
+
+impl GateReply {
+    /// Parses `go`, `ask`, `refuse` or `silent`.
+    ///
+    /// # Errors
+    /// Any other text.
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
+        match Answer::parse(text) {
+            Some(answer) => Ok(Self::Answer(answer)),
+            None if text == "silent" => Ok(Self::Silent),
+            None => Err("expected \"go\", \"ask\", \"refuse\" or \"silent\""),
+        }
+    }
 }
 
 /// The state in which a payment ends.
@@ -96,6 +128,8 @@ pub struct Outcome {
     pub groups: Vec<Missing>,
     /// The time that it waited after its last approval or, without one, after its submission.
     pub delay: Period,
+    /// The end of that wait in Unix milliseconds, if it waited.
+    pub until_ms: Option<u64>,
     /// The approvers who were not asked, because no approval was missing any more.
     pub unasked: Vec<String>,
 }
@@ -109,7 +143,7 @@ impl Outcome {
             }
             _ => (TrialVerdict::Signed, Vec::new(), Vec::new()),
         };
-        Self { verdict, reasons, groups, delay: Period::ZERO, unasked: Vec::new() }
+        Self { verdict, reasons, groups, delay: Period::ZERO, until_ms: None, unasked: Vec::new() }
     }
 }
 
@@ -127,13 +161,24 @@ pub enum TrialError {
     /// The policy has no such address list.
     #[error("the policy has no address list {0}; check the name")]
     UnknownList(String),
+    /// A reply is given for a wallet that no risk gate screens.
+    #[error("no risk gate screens wallet {0}; remove the gate's answer")]
+    NoGate(String),
+    /// The public key is malformed, or not for the wallet's chain.
+    #[error(
+        "the wallet needs a public key for its chain; write it in hex, after \"ecdsa:\" for a P2WPKH or opaque ECDSA wallet"
+    )]
+    PublicKey,
+    /// The request is not a transfer, and cannot be built.
+    #[error(transparent)]
+    Operation(#[from] OperationError),
     /// The wallet, the amount or the recipient is invalid.
     #[error(transparent)]
     Transfer(#[from] PrepareError),
     /// The list cannot hold the recipient.
     #[error(transparent)]
     Entry(#[from] EntryError),
-    /// A field of the transfer is out of bounds.
+    /// A field of the request is out of bounds.
     #[error(transparent)]
     Intent(#[from] IntentError),
     /// A field of an approval is out of bounds.
@@ -144,7 +189,7 @@ pub enum TrialError {
     StandIn,
 }
 
-/// A signed transfer with the approvals that it has so far.
+/// A signed request with the approvals that it has so far.
 struct Request<'k> {
     signed: SignedIntent,
     keys: &'k dyn WalletKeys,
@@ -206,15 +251,40 @@ impl<'d> Trial<'d> {
         approvers: &[String],
         approved_after: Period,
     ) -> Result<Outcome, TrialError> {
+        self.follow(payment, approvers, approved_after, false)
+    }
+
+    /// Like [`Self::pay`]. With `drops_delayed`, a payment that would be signed after a wait is
+    /// reported as waiting and is dropped, so that neither the clock nor the ledger moves.
+    fn follow(
+        &mut self,
+        payment: &Payment,
+        approvers: &[String],
+        approved_after: Period,
+        drops_delayed: bool,
+    ) -> Result<Outcome, TrialError> {
         let approvers = approvers.iter().map(|name| self.voter(name));
         let mut approvers = approvers.collect::<Result<Vec<_>, _>>()?.into_iter();
+        let Sender { wallet, path, .. } = self.sender(payment)?;
+        let real =
+            payment.public_key.as_ref().map(|text| RealKey::parse(text, path)).transpose()?;
         let name = format!("wallet {}", payment.wallet);
-        let keys = StandInKeys { chain: self.chain_of(payment)?, name };
+        let keys = StandInKeys { chain: wallet.chain, name, real };
         let mut request = self.request(payment, &keys)?;
+
+        let submitted_ms = self.ledger.now_ms;
+        let mut approved_ms = submitted_ms;
+        if payment.gate == Some(GateReply::Silent)
+            && let Some(gate) = self.policy.gate()
+        {
+            self.wait(gate.timeout());
+        }
 
         let mut explanation = self.evaluate(&request);
         if lacks_approvals(&explanation) {
-            self.wait(approved_after);
+            approved_ms =
+                submitted_ms.saturating_add(approved_after.as_ms()).max(self.ledger.now_ms);
+            self.ledger.now_ms = approved_ms;
             explanation = self.evaluate(&request);
         }
         while lacks_approvals(&explanation)
@@ -224,7 +294,6 @@ impl<'d> Trial<'d> {
             explanation = self.evaluate(&request);
         }
 
-        let approved_ms = self.ledger.now_ms;
         let mut outlasts_expiry = false;
         while let Explanation::Needs(needs) = &explanation
             && needs.groups.is_empty()
@@ -237,6 +306,7 @@ impl<'d> Trial<'d> {
 
         let mut outcome = Outcome {
             delay: Period::from_ms(self.ledger.now_ms.saturating_sub(approved_ms)),
+            until_ms: (self.ledger.now_ms > approved_ms).then_some(self.ledger.now_ms),
             unasked: approvers.map(|approver| approver.id().to_string()).collect(),
             ..Outcome::of(explanation)
         };
@@ -248,6 +318,11 @@ impl<'d> Trial<'d> {
             }
         }
         if outcome.verdict == TrialVerdict::Signed {
+            if drops_delayed && outcome.until_ms.is_some() {
+                self.ledger.now_ms = approved_ms;
+                let Outcome { verdict, reasons, .. } = Outcome::of(self.evaluate(&request));
+                return Ok(Outcome { verdict, reasons, ..outcome });
+            }
             self.charge(&request);
         }
         Ok(outcome)
@@ -279,81 +354,133 @@ impl<'d> Trial<'d> {
         self.policy.voter(name).ok_or_else(|| TrialError::UnknownName(shown(name)))
     }
 
-    fn chain_of(&self, payment: &Payment) -> Result<Chain, PrepareError> {
-        Ok(resolve_selector(self.policy, &payment.wallet, &[])?.wallet.chain)
+    fn sender(&self, payment: &Payment) -> Result<Sender<'d>, PrepareError> {
+        Ok(resolve_selector(self.policy, &payment.wallet, &[])?)
     }
 
     /// Returns the text of a payment's recipient address.
     fn recipient(&self, payment: &Payment) -> Result<String, TrialError> {
-        let chain = self.chain_of(payment)?;
+        let chain = self.sender(payment)?.wallet.chain;
         let Some(to) = &payment.to else {
             let name = format!("recipient {}", payment.listed_in.join(" "));
-            let address = StandInKeys { chain, name }.address().ok_or(TrialError::StandIn)?;
-            return Ok(address.to_string());
+            let keys = StandInKeys { chain, name, real: None };
+            return Ok(address_at(&keys, chain, &[]).ok_or(TrialError::StandIn)?.to_string());
         };
 
         // An address is never read as a label, which could name another one.
         if let Ok(pasted) = PastedAddress::parse(to) {
-            let Payment { wallet, amount, .. } = payment;
-            return Ok(pasted_recipient(self.policy, wallet, amount, &pasted)?.to_string());
+            let address = match payment.operation {
+                None => pasted_recipient(self.policy, &payment.wallet, &payment.amount, &pasted)?,
+                Some(_) => pasted.recipient(chain, None).map_err(PrepareError::from)?,
+            };
+            return Ok(address.to_string());
         }
         let mut entries = self.policy.addresses().iter();
         let labelled = entries.find(|entry| entry.chain == chain && entry.label == *to);
         Ok(labelled.map_or_else(|| to.clone(), |entry| entry.to.to_string()))
     }
 
-    /// Builds and signs a transfer.
+    /// Builds and signs a request, lists its recipients, and adds the risk gate's answer.
     fn request<'k>(
         &mut self,
         payment: &Payment,
         keys: &'k dyn WalletKeys,
     ) -> Result<Request<'k>, TrialError> {
-        let Payment { initiator, wallet, amount, fee_cap, .. } = payment;
-        let voter = self.voter(initiator)?;
-        let recipient = self.recipient(payment)?;
-        let Prepared { chain, key_id, mut transfer } =
-            prepare(&self.stand_in, wallet, amount, &recipient, fee_cap)?;
-        transfer.memo.clone_from(&payment.memo);
-        for list in &payment.listed_in {
-            let recipient = Recipient::new(chain, transfer.recipient, None)?;
-            self.list_recipient(list, recipient, transfer.asset)?;
-        }
-
-        let signer = StandInSigner::of(voter, |key| key.kind() != "ssh")
+        let initiator = &payment.initiator;
+        let signer = StandInSigner::of(self.voter(initiator)?, |key| key.kind() != "ssh")
             .ok_or_else(|| TrialError::OnlySshKeys(initiator.clone()))?;
+        let Sender { wallet, path, .. } = self.sender(payment)?;
+        let chain = wallet.chain;
 
         self.payment_count = self.payment_count.saturating_add(1);
         let now_ms = self.ledger.now_ms;
         let lifetime_ms = payment.lifetime.map_or(MAX_LIFETIME_MS, Period::as_ms);
+        let expires_ms = now_ms.saturating_add(lifetime_ms);
+
+        let raw_tx = match &payment.operation {
+            None => self.transfer(payment)?,
+            Some(operation) => {
+                let spender = match operation {
+                    Operation::Allowance(_) | Operation::Permit(_) => self.recipient(payment)?,
+                    _ => String::new(),
+                };
+                let builder = Builder {
+                    policy: self.policy,
+                    wallet,
+                    caller: address_at(keys, chain, &path)
+                        .ok_or(TrialError::PublicKey)?
+                        .to_string(),
+                    spender: &spender,
+                    coins: &payment.amount,
+                    nonce: self.payment_count,
+                    expires_ms,
+                };
+                builder.build(operation)?
+            }
+        };
         let signed = signer.sign_intent(Intent {
             cluster_id: self.policy.cluster_id().to_string(),
-            key_id,
-            wallet: wallet.clone(),
+            key_id: wallet.key_id,
+            wallet: payment.wallet.clone(),
             chain: chain.to_string(),
-            raw_tx: transfer.encode(),
+            raw_tx,
             initiator: initiator.clone(),
             idempotency_key: format!("trial-{}", self.payment_count),
             created_ms: now_ms,
-            expires_ms: now_ms.saturating_add(lifetime_ms),
+            expires_ms,
             note: String::new(),
         })?;
 
+        // Only the decoder knows whom an operation pays.
+        if payment.operation.is_some()
+            && let Some(outflow) = outflow_of(&self.stand_in, keys, &signed, now_ms)
+        {
+            for transfer in outflow.transaction.transfers {
+                self.list_recipient(payment, chain, transfer.to, transfer.asset)?;
+            }
+        }
+
         let outflow = outflow_of(&self.stand_in, keys, &signed, now_ms);
-        let approval_times = FirstSeen::new();
-        Ok(Request { signed, keys, outflow, approvals: Vec::new(), approval_times })
+        let mut approvals = Vec::new();
+        let gate = self.policy.gate().filter(|gate| gate.covers(&wallet.id));
+        if gate.is_none() && payment.gate.is_some() {
+            return Err(TrialError::NoGate(wallet.id.to_string()));
+        }
+        if let Some((gate, outflow)) = gate.zip(outflow.as_ref())
+            && let GateReply::Answer(answer) = payment.gate.unwrap_or(GateReply::Answer(Answer::Go))
+        {
+            approvals.push(gate_statement(gate, answer, signed.intent(), &outflow.transaction)?);
+        }
+        Ok(Request { signed, keys, outflow, approvals, approval_times: FirstSeen::new() })
     }
 
+    /// Lists the recipient of a transfer, and returns the transfer's bytes.
+    fn transfer(&mut self, payment: &Payment) -> Result<Vec<u8>, TrialError> {
+        let Payment { wallet, amount, fee_cap, .. } = payment;
+        let recipient = self.recipient(payment)?;
+        let Prepared { chain, mut transfer, .. } =
+            prepare(&self.stand_in, wallet, amount, &recipient, fee_cap)?;
+        transfer.memo.clone_from(&payment.memo);
+        self.list_recipient(payment, chain, transfer.recipient, transfer.asset)?;
+        Ok(transfer.encode())
+    }
+
+    /// Adds an address to each list in a payment's `listed_in`.
     fn list_recipient(
         &mut self,
-        name: &str,
-        recipient: Recipient,
+        payment: &Payment,
+        chain: Chain,
+        address: Address,
         asset: Asset,
     ) -> Result<(), TrialError> {
-        let list = self.policy.address_lists().values().find(|list| list.id.as_str() == name);
-        let list = list.ok_or_else(|| TrialError::UnknownList(shown(name)))?;
-        let entry = AddressListEntry::new(recipient, [asset].into(), "recipient")?;
-        entry.check_list(list)?;
-        self.list([(list.id.clone(), entry, 0)]);
+        for name in &payment.listed_in {
+            let list = self.policy.address_lists().values().find(|list| list.id.as_str() == name);
+            let list = list.ok_or_else(|| TrialError::UnknownList(shown(name)))?;
+            let recipient = Recipient::new(chain, address, None)?;
+            let entry = AddressListEntry::new(recipient, [asset].into(), "recipient")?;
+            entry.check_list(list)?;
+            self.list([(list.id.clone(), entry, 0)]);
+        }
         Ok(())
     }
 

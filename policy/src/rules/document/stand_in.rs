@@ -3,6 +3,8 @@
 //! A stand-in is derived from its owner's name, so it is no secret. A document with stand-ins has
 //! no text, and nodes install only texts.
 
+#![cfg_attr(not(feature = "ethereum"), expect(dead_code, reason = "trials need that feature"))]
+
 use std::collections::BTreeSet;
 
 use ed25519_dalek::SigningKey;
@@ -20,6 +22,11 @@ pub(crate) fn seed(names: &[&str]) -> [u8; 32] {
     sha256(format!("quorate stand-in {}", names.join(" ")).as_bytes())
 }
 
+/// Derives the secret of the risk gate's stand-in.
+pub(crate) fn gate_seed() -> [u8; 32] {
+    seed(&["gate"])
+}
+
 /// Returns the stand-in for a passkey.
 pub(crate) fn authenticator(seed: &[u8; 32]) -> Option<SoftwareAuthenticator> {
     SoftwareAuthenticator::new(seed, "trial.example", "https://trial.example").ok()
@@ -31,8 +38,8 @@ pub(crate) fn public_key(seed: &[u8; 32]) -> [u8; 32] {
 }
 
 impl Document {
-    /// Returns a copy in which each person and machine has stand-in keys, each wallet has a relayer,
-    /// and no risk gate is asked. A passkey stays a passkey, because groups and rules may refuse it.
+    /// Returns a copy in which each person, machine and risk gate has stand-in keys, and each wallet
+    /// has a relayer. A passkey stays a passkey, because groups and rules may refuse it.
     pub(crate) fn with_stand_ins(&self) -> Self {
         let mut document = self.clone();
         for person in document.people.values_mut() {
@@ -50,7 +57,9 @@ impl Document {
         for machine in document.machines.values_mut() {
             machine.key = public_key(&seed(&[machine.id.as_str(), MACHINE_CREDENTIAL]));
         }
-        document.gate = None;
+        if let Some(gate) = &mut document.gate {
+            gate.key = public_key(&gate_seed());
+        }
 
         let unserved = self.wallets.keys().filter(|id| relayer_of(self, id.as_str()).is_none());
         let mut wallets: BTreeSet<WalletId> = unserved.cloned().collect();

@@ -28,7 +28,7 @@ pub struct ExplainedEntry {
 }
 
 /// The keys that the sentences about every rule cover.
-const RULE_KEYS: [&str; 8] = [
+const RULE_KEYS: [&str; 9] = [
     "effect",
     "match.wallet",
     "match.initiator",
@@ -37,6 +37,7 @@ const RULE_KEYS: [&str; 8] = [
     "require",
     "delay",
     "delay_from",
+    "hours",
 ];
 
 /// The keys that the sentence about a budget covers.
@@ -100,7 +101,14 @@ fn explain_rule(document: &Document, rule: &Rule, entry: &Difference) -> Explain
     let text = if is_about_payments(rule) {
         covered.extend(["match.asset", "match.to"]);
         let recipients = recipients(&rule.matches.to, entry, "match.to");
-        format!("{subject} pay {} from {} to {recipients}", assets(document, rule), wallets(entry))
+        let verb = payment_verb(document, rule);
+        format!(
+            "{subject} {verb} {} from {} to {recipients}",
+            assets(document, rule),
+            wallets(entry)
+        )
+    } else if let Some(function) = &rule.target.signature {
+        format!("{subject} call {} from {}", function.name(), wallets(entry))
     } else {
         format!("{subject} have {} sign these calls or messages", wallets(entry))
     };
@@ -116,13 +124,38 @@ fn explain_rule(document: &Document, rule: &Rule, entry: &Difference) -> Explain
     let start = if rule.approval_delay().is_some() { "the approvals" } else { "submission" };
     details
         .extend(values(entry, "delay").iter().map(|delay| format!("waits {delay} after {start}")));
+    if let Some(hours) = &rule.hours {
+        details.push(format!("waits for its hours: {hours}"));
+    }
     ExplainedEntry::new(entry, text, details)
 }
 
 fn is_about_payments(rule: &Rule) -> bool {
     let Match { contracts, types, kinds, .. } = &rule.matches;
-    let is_for_texts = kinds.as_ref().is_some_and(|kinds| kinds.iter().eq([&Kind::Message]));
-    !contracts.is_specified() && types.is_none() && !is_for_texts
+    let has_payments = kinds.as_ref().is_none_or(|kinds| kinds.iter().copied().any(is_payment));
+    !contracts.is_specified() && types.is_none() && has_payments
+}
+
+const fn is_payment(kind: Kind) -> bool {
+    !matches!(kind.class(), Kind::ContractCall | Kind::Message | Kind::TypedData)
+}
+
+/// Says whether a rule covers payments, allowances or both. Without `kind`, its wallets decide.
+fn payment_verb(document: &Document, rule: &Rule) -> &'static str {
+    let Match { kinds, assets, .. } = &rule.matches;
+    let mut kinds = kinds.clone().unwrap_or_else(|| {
+        document.wallets_matching(&rule.matches).flat_map(|wallet| &wallet.kinds).copied().collect()
+    });
+    kinds.retain(|kind| {
+        is_payment(*kind)
+            && assets.as_ref().is_none_or(|assets| assets.iter().any(|asset| kind.moves(asset)))
+    });
+
+    match kinds.iter().filter(|kind| kind.class() == Kind::Erc20Approve).count() {
+        0 => "pay",
+        allowances if allowances == kinds.len() => "grant an allowance or permit of",
+        _ => "pay, or grant an allowance or permit of,",
+    }
 }
 
 fn assets(document: &Document, rule: &Rule) -> String {
@@ -182,13 +215,16 @@ fn explain_budget(budget: &Budget, entry: &Difference) -> ExplainedEntry {
     }
     details.extend(other_keys(entry, &BUDGET_KEYS));
 
-    details.push(if budget.is_hard_cap() {
-        "a payment that does not fit is denied".to_owned()
-    } else {
-        let conditions = values(entry, "above").join(", and ");
-        format!(
-            "a payment that does not fit needs approval by {conditions}; it is then not counted"
-        )
+    details.push(match &budget.above {
+        None => "a payment that does not fit is denied".to_owned(),
+        Some(above) if above.require.is_empty() => format!(
+            "a payment that does not fit waits {} after submission, in which any person can reject it; it needs no approval, and is then not counted",
+            above.delay.in_words()
+        ),
+        Some(_) => format!(
+            "a payment that does not fit needs approval by {}; it is then not counted",
+            values(entry, "above").join(", and ")
+        ),
     });
     ExplainedEntry::new(entry, text, details)
 }

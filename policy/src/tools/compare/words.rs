@@ -109,6 +109,7 @@ pub const KEYS: &[(&str, &str)] = &[
     ("delay", "signing delay"),
     ("delay_from", "signing delay starts at (if none, submission)"),
     ("expires", "expiry"),
+    ("hours", "signing hours"),
     (
         "acknowledgements",
         "acknowledgements of this rule's transfers (before schema 4; if none, a majority)",

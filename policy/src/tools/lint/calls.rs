@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Lint;
-use crate::chains::calls::definition::AssetSource;
+use crate::chains::calls::definition::{AssetSource, RecipientSource, TransferTemplate};
 use crate::chains::calls::embedded::{CallArguments, account_function};
 use crate::chains::types::{Address, Asset, Chain, Kind};
 use crate::chains::{family_of_address, token_at};
@@ -99,6 +99,23 @@ pub(super) fn defines_kind(rule: &Rule, kind: Kind) -> bool {
         AssetSource::Constant(Asset::Native) => kind == Kind::Transfer,
         _ => kind.class() == Kind::Erc20Transfer,
     })
+}
+
+/// Returns whether a rule's `transfers` and `fields` name every recipient, so that it needs no `to`.
+pub(super) fn fixes_recipients(rule: &Rule) -> bool {
+    let is_fixed = |path: &str| matches!(rule.matches.fields.get(path), Some(Allowed::OneOf(_)));
+    if let Some(types) = &rule.matches.types {
+        return types.iter().all(|name| match name.as_str() {
+            "TransferWithAuthorization" | "ReceiveWithAuthorization" => is_fixed("to"),
+            name => name.starts_with("Permit") && is_fixed("spender"),
+        });
+    }
+
+    let has_fixed_recipient = |template: &TransferTemplate| match &template.to {
+        RecipientSource::Argument(path) => is_fixed(path),
+        RecipientSource::Caller | RecipientSource::Constant(_) | RecipientSource::Contract => true,
+    };
+    !rule.target.transfers.is_empty() && rule.target.transfers.iter().all(has_fixed_recipient)
 }
 
 /// Returns the assets that a rule's function can move, if its definition and `fields` fix them.

@@ -8,15 +8,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{Outcome, Payment, Trial, TrialError, TrialVerdict};
+use super::operation::{Calldata, Operation};
+use super::{GateReply, Outcome, Payment, Trial, TrialError, TrialVerdict};
 use crate::base::id::{GroupId, PrincipalId, RuleId};
 use crate::base::problem::{DocumentError, Problems};
 use crate::base::text::composed;
 use crate::base::text::label::{LabelError, check_label};
-use crate::base::time::Period;
+use crate::base::time::{Period, format_utc};
 use crate::base::toml_reader::{Table, Value};
 use crate::rules::document::incomplete::without_byte_order_mark;
 use crate::rules::document::{Document, MAX_DOCUMENT, parse_toml};
+use crate::rules::evaluate::Code;
 
 /// The most payments of a file, with repetitions.
 const MAX_PAYMENTS: u32 = 10_000;
@@ -41,6 +43,7 @@ pub struct Case {
     /// The line in the file, from 1.
     pub line: usize,
     after: Period,
+    at_ms: Option<u64>,
     repeat: u32,
     payment: Payment,
     approved_by: Vec<String>,
@@ -51,7 +54,8 @@ pub struct Case {
 #[derive(Debug)]
 struct Expectation {
     verdict: TrialVerdict,
-    delay: Period,
+    delay: Option<Period>,
+    until_ms: Option<u64>,
     needs: Option<BTreeSet<GroupId>>,
     because: Option<RuleId>,
     code: Option<String>,
@@ -106,12 +110,14 @@ impl Cases {
     }
 
     /// Starts the trial in which the cases run. Its default start does not depend on the clock: it
-    /// is the time from which the policy and its whole allow-list are in force.
+    /// is the first case's `at`, or the time from which the policy and its whole allow-list are in
+    /// force.
     #[must_use]
     pub fn trial<'d>(&self, policy: &'d Document) -> Trial<'d> {
         let usable = policy.addresses().iter().map(|entry| entry.usable_after_ms);
         let in_force_ms = usable.fold(policy.not_before_ms(), u64::max);
-        Trial::new(policy, self.start_ms.unwrap_or(in_force_ms))
+        let first_ms = self.cases.first().and_then(|case| case.at_ms);
+        Trial::new(policy, self.start_ms.or(first_ms).unwrap_or(in_force_ms))
     }
 }
 
@@ -122,9 +128,20 @@ impl Case {
     /// The payment cannot be tried.
     pub fn run(&self, trial: &mut Trial<'_>) -> Result<Option<Failure>, TrialError> {
         trial.wait(self.after);
+        let start_ms = trial.ledger.now_ms.max(self.at_ms.unwrap_or(0));
+        trial.ledger.now_ms = start_ms;
+
+        let Expectation { verdict, delay, until_ms, .. } = self.expected;
+        let expects_wait =
+            verdict == TrialVerdict::Waiting && (delay.is_some() || until_ms.is_some());
         for number in 1..=self.repeat {
-            let outcome = trial.pay(&self.payment, &self.approved_by, self.approved_after)?;
-            let differences = self.differences(&outcome);
+            let outcome = trial.follow(
+                &self.payment,
+                &self.approved_by,
+                self.approved_after,
+                expects_wait,
+            )?;
+            let differences = self.differences(start_ms, &outcome);
             if !differences.is_empty() {
                 let repetition = (self.repeat > 1).then_some(number);
                 return Ok(Some(Failure { differences, outcome, repetition }));
@@ -133,13 +150,17 @@ impl Case {
         Ok(None)
     }
 
-    fn differences(&self, outcome: &Outcome) -> Vec<Difference> {
-        let Expectation { verdict, delay, needs, because, code } = &self.expected;
+    fn differences(&self, start_ms: u64, outcome: &Outcome) -> Vec<Difference> {
+        let Expectation { verdict, delay, until_ms, needs, because, code } = &self.expected;
         let mut differences = Vec::new();
         let mut differ = |key, expected, actual| {
             differences.push(Difference { key, expected, actual });
         };
 
+        // This is no error, because an earlier case may have failed by waiting too long.
+        if let Some(at_ms) = self.at_ms.filter(|at_ms| *at_ms != start_ms) {
+            differ("at", format_utc(at_ms), format_utc(start_ms));
+        }
         if outcome.verdict != *verdict {
             differ("expect", verdict.as_str().to_owned(), outcome.verdict.as_str().to_owned());
             return differences;
@@ -148,8 +169,11 @@ impl Case {
             let asked = self.approved_by.iter().filter(|name| !outcome.unasked.contains(name));
             differ("approved_by", listed(&self.approved_by), listed(asked));
         }
-        if *verdict == TrialVerdict::Signed && outcome.delay != *delay {
+        if let Some(delay) = delay.filter(|delay| *delay != outcome.delay) {
             differ("delay", delay.to_string(), outcome.delay.to_string());
+        }
+        if let Some(until_ms) = until_ms.filter(|until_ms| Some(*until_ms) != outcome.until_ms) {
+            differ("until", format_utc(until_ms), listed(outcome.until_ms.map(format_utc)));
         }
 
         let groups = BTreeSet::from_iter(outcome.groups.iter().map(|it| it.group.clone()));
@@ -163,6 +187,12 @@ impl Case {
         let codes = BTreeSet::from_iter(outcome.reasons.iter().map(|it| it.code.as_str()));
         if let Some(code) = code.as_ref().filter(|code| !codes.contains(code.as_str())) {
             differ("code", code.clone(), listed(&codes));
+        }
+
+        // Mistyped bytes are denied too, which must not pass for a denial by the rules.
+        let undecodable = Code::Undecodable.as_str();
+        if self.payment.operation.is_some() && code.is_none() && codes.contains(undecodable) {
+            differ("code", "(none)".to_owned(), undecodable.to_owned());
         }
         differences
     }
@@ -195,6 +225,10 @@ fn read_case(
     let mut table = value.table(problems)?;
     let name = table.required("name", problems, |v, p| v.parsed(p, parse_name));
     let after = table.optional("after", problems, read_period);
+    let at_ms = table.optional("at", problems, |v, p| match after {
+        Some(Some(_)) => v.fault("a case has one time; remove either at or after", p),
+        _ => v.instant(p),
+    });
     let repeat = table.optional("repeat", problems, |v, p| match v.number(p)? {
         0 => v.fault("a case must run at least once", p),
         count => Some(count),
@@ -202,8 +236,20 @@ fn read_case(
 
     let initiator = read_or(&mut table, "initiator", defaults.initiator.as_ref(), problems);
     let wallet = read_or(&mut table, "wallet", defaults.wallet.as_ref(), problems);
-    let amount = table.required("amount", problems, read_text);
-    let to = table.optional("to", problems, read_text);
+    let operation = read_operation(&mut table, problems);
+    let amount = match operation {
+        Some(None) => table.required("amount", problems, read_text).map(Some),
+        None | Some(Some(Operation::Call(..))) => table.optional("amount", problems, read_text),
+        Some(Some(_)) => Some(None),
+    };
+    let to = match operation {
+        None | Some(None | Some(Operation::Allowance(_) | Operation::Permit(_))) => {
+            table.optional("to", problems, read_text)
+        }
+        Some(Some(_)) => Some(None),
+    };
+    let public_key = table.optional("public_key", problems, read_text);
+    let gate = table.optional("gate", problems, |v, p| v.parsed(p, GateReply::parse));
     let listed_in = table.optional("listed_in", problems, |v, p| v.one_or_more(p, RuleId::parse));
 
     let approved_by = table.optional("approved_by", problems, read_approvers);
@@ -219,11 +265,15 @@ fn read_case(
         name: name?,
         line: before.split(|byte| *byte == b'\n').count(),
         after: after?.unwrap_or_default(),
+        at_ms: at_ms?,
         repeat: repeat?.unwrap_or(1),
         payment: Payment {
             initiator: initiator?,
             wallet: wallet?,
-            amount: amount?,
+            operation: operation?,
+            amount: amount?.unwrap_or_default(),
+            gate: gate?,
+            public_key: public_key?,
             to: to?,
             listed_in: listed_in?.iter().flatten().map(RuleId::to_string).collect(),
             ..Payment::default()
@@ -232,6 +282,42 @@ fn read_case(
         approved_after: approved_after?.unwrap_or_default(),
         expected: expected?,
     })
+}
+
+/// Reads the keys of a request that is not a transfer. `Some(None)` means that there are none.
+fn read_operation(
+    table: &mut Table<'_, '_>,
+    problems: &mut Problems<'_>,
+) -> Option<Option<Operation>> {
+    let mut found = Vec::new();
+    let mut read = |key: &'static str, operation: fn(String) -> Operation| {
+        found.extend(table.take(key).map(|value| read_text(&value, problems).map(operation)));
+    };
+    read("allowance", Operation::Allowance);
+    read("permit", Operation::Permit);
+    read("raw", Operation::Raw);
+    read("message", Operation::Message);
+    read("typed_data", Operation::TypedData);
+    if let Some(contract) = table.take("contract") {
+        let call = read_text(&contract, problems).zip(read_calldata(table, problems));
+        found.push(call.map(|(contract, calldata)| Operation::Call(contract, calldata)));
+    }
+
+    if found.len() > 1 {
+        let message = "a case is one request; keep one of allowance, permit, contract, raw, message and typed_data";
+        problems.add(table.offset, &table.path, message);
+        return None;
+    }
+    found.pop().map_or(Some(None), |operation| operation.map(Some))
+}
+
+fn read_calldata(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Calldata> {
+    if let Some(data) = table.take("data") {
+        return read_text(&data, problems).map(Calldata::Hex);
+    }
+    let function = table.required("function", problems, read_text);
+    let arguments = table.optional("arguments", problems, |v, p| v.list(p, read_text));
+    Some(Calldata::Function(function?, arguments?.unwrap_or_default()))
 }
 
 fn read_expectation(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Expectation> {
@@ -243,8 +329,9 @@ fn read_expectation(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> O
         verdict.or_else(|| v.fault("expected \"signed\", \"waiting\" or \"denied\"", p))
     });
 
-    let applicable: [(&str, &[TrialVerdict]); 4] = [
-        ("delay", &[Signed]),
+    let applicable: [(&str, &[TrialVerdict]); 5] = [
+        ("delay", &[Signed, Waiting]),
+        ("until", &[Signed, Waiting]),
         ("needs", &[Waiting]),
         ("because", &[Waiting, Denied]),
         ("code", &[Waiting, Denied]),
@@ -259,6 +346,7 @@ fn read_expectation(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> O
     }
 
     let delay = table.optional("delay", problems, read_period);
+    let until_ms = table.optional("until", problems, Value::instant);
     let needs = table.optional("needs", problems, |v, p| {
         if v.is_text() {
             return v.one_or_more(p, GroupId::parse);
@@ -269,7 +357,11 @@ fn read_expectation(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> O
     let code = table.optional("code", problems, read_text);
     Some(Expectation {
         verdict: verdict?,
-        delay: delay?.unwrap_or_default(),
+        delay: match (verdict?, delay?, until_ms?) {
+            (Signed, None, None) => Some(Period::ZERO),
+            (_, delay, _) => delay,
+        },
+        until_ms: until_ms?,
         needs: needs?,
         because: because?,
         code: code?,

@@ -1,16 +1,18 @@
-//! Signs a trial's transfers and approvals with stand-in keys, and derives stand-in addresses.
+//! Signs a trial's requests, approvals and gate answers with stand-in keys, and derives stand-in
+//! addresses.
 
-use ed25519_dalek::SigningKey;
+use ed25519_dalek::{Signer as _, SigningKey};
 
 use super::TrialError;
 use crate::base::credential::CredentialKey;
 use crate::base::passkey::Assertion;
 use crate::base::path::path_text;
 use crate::chains::intent::{Intent, SignedIntent};
-use crate::chains::transaction::{Scheme, WalletKeys};
+use crate::chains::transaction::{Scheme, Transaction, WalletKeys};
 use crate::chains::types::{Address, Chain};
-use crate::rules::document::Voter;
-use crate::rules::document::stand_in::{authenticator, public_key, seed};
+use crate::rules::document::stand_in::{authenticator, gate_seed, public_key, seed};
+use crate::rules::document::{Gate, Voter};
+use crate::rules::gate::{Answer, SignedGateAnswer, question, signed_bytes};
 use crate::rules::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement, signed_hash};
 use crate::rules::transfers::initiation::{authorize, transfer_challenge};
 
@@ -61,25 +63,62 @@ impl<'d> StandInSigner<'d> {
     }
 }
 
-/// The public keys of a wallet or a recipient that has no real ones.
+/// Returns the risk gate's signed answer about a request.
+pub(super) fn gate_statement(
+    gate: &Gate,
+    answer: Answer,
+    intent: &Intent,
+    transaction: &Transaction,
+) -> Result<SignedStatement, TrialError> {
+    let message = signed_bytes(answer, question(intent, transaction).as_bytes());
+    let signature = SigningKey::from_bytes(&gate_seed()).sign(&message);
+    Ok(SignedGateAnswer::new(answer, "", signature.to_bytes()).statement(gate, intent)?)
+}
+
+/// Returns the address of the key at a path.
+pub(super) fn address_at(keys: &dyn WalletKeys, chain: Chain, path: &[u32]) -> Option<Address> {
+    chain.implementation().address_of(chain, keys.scheme()?, &keys.public_key_at(path)?).ok()
+}
+
+/// The public keys of a wallet or a recipient: stand-ins, except for at most one address.
 pub(super) struct StandInKeys {
     pub(super) chain: Chain,
     pub(super) name: String,
+    pub(super) real: Option<RealKey>,
 }
 
-impl StandInKeys {
-    pub(super) fn address(&self) -> Option<Address> {
-        let key = self.public_key_at(&[])?;
-        self.chain.implementation().address_of(self.chain, self.scheme()?, &key).ok()
+/// The public key of the address that a raw transaction names as its sender.
+pub(super) struct RealKey {
+    path: Vec<u32>,
+    scheme: Option<Scheme>,
+    bytes: Vec<u8>,
+}
+
+impl RealKey {
+    pub(super) fn parse(text: &str, path: Vec<u32>) -> Result<Self, TrialError> {
+        let (scheme, digits) = match text.split_once(':') {
+            Some((name, digits)) => {
+                (Some(Scheme::parse(name).ok_or(TrialError::PublicKey)?), digits)
+            }
+            None => (None, text),
+        };
+        Ok(Self { path, scheme, bytes: hex::decode(digits).map_err(|_| TrialError::PublicKey)? })
     }
 }
 
 impl WalletKeys for StandInKeys {
     fn scheme(&self) -> Option<Scheme> {
-        self.chain.implementation().info().schemes.first().copied()
+        let stated = self.real.as_ref().and_then(|key| key.scheme);
+        stated.or_else(|| self.chain.implementation().info().schemes.first().copied())
     }
 
     fn public_key_at(&self, path: &[u32]) -> Option<Vec<u8>> {
+        if let Some(key) = &self.real
+            && key.path == path
+        {
+            return Some(key.bytes.clone());
+        }
+
         let scheme = self.scheme()?;
         let candidate = |number: u8| {
             let seed = seed(&[&self.name, &path_text(path), &number.to_string()]);

@@ -5,10 +5,11 @@ use std::path::Path;
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     document::Document,
-    time::Period,
+    time::{Period, format_utc},
     trial::{
         Outcome, Payment, Trial, TrialVerdict,
         cases::{Case, Cases, Failure},
+        operation::{Calldata, Operation},
     },
 };
 use serde_json::{Value, json};
@@ -27,17 +28,29 @@ pub(in crate::verbs) fn try_payment(
     context: &Context,
     args: &PolicyTryArgs,
 ) -> Result<Reply, Fail> {
-    let policy = read_policy(context, &args.document)?;
+    let policy = read_draft(context, &args.document)?.document;
+    if args.gate.is_none()
+        && let Some(gate) = policy.gate()
+    {
+        context.output.note(&format!("assuming that risk gate {} says go", gate.id()));
+    }
+
     let payment = Payment {
         initiator: args.initiator.clone(),
         wallet: args.wallet.clone(),
-        amount: args.amount.clone(),
+        operation: operation(args),
+        amount: args.amount.clone().unwrap_or_default(),
+        gate: args.gate,
+        public_key: args.public_key.clone(),
         to: args.to.clone(),
         listed_in: args.listed_in.clone(),
         ..Payment::default()
     };
 
-    let mut trial = Trial::new(&policy, args.at.map_or_else(now_ms, Ok)?);
+    // Otherwise the wait for a rule's hours would be shown in milliseconds.
+    let now_ms = now_ms()?;
+    let whole_second_ms = now_ms.saturating_sub(now_ms % 1000);
+    let mut trial = Trial::new(&policy, args.at.unwrap_or(whole_second_ms));
     let approved_after = args.approved_after.unwrap_or_default();
     let outcome = trial.pay(&payment, &args.approved_by, approved_after).map_err(Fail::invalid)?;
 
@@ -50,7 +63,7 @@ pub(in crate::verbs) fn try_payment(
 }
 
 pub(in crate::verbs) fn test(context: &Context, args: &PolicyTestArgs) -> Result<Reply, Fail> {
-    let policy = read_policy(context, &args.document)?;
+    let policy = read_draft(context, &args.document)?.document;
     let mut lines = Vec::new();
     let mut objects = Vec::new();
     let mut failed = 0_usize;
@@ -84,12 +97,24 @@ pub(in crate::verbs) fn test(context: &Context, args: &PolicyTestArgs) -> Result
     Ok(Reply::new(lines.join("\n"), json).exit(exit))
 }
 
-fn read_policy(context: &Context, path: &Path) -> Result<Document, Fail> {
-    let policy = read_draft(context, path)?.document;
-    if let Some(gate) = policy.gate() {
-        context.output.note(&format!("assuming that risk gate {} says go", gate.id()));
+/// Returns the request that the options describe, unless it is a transfer.
+fn operation(args: &PolicyTryArgs) -> Option<Operation> {
+    if let Some(contract) = &args.contract {
+        let calldata = match &args.function {
+            Some(function) => Calldata::Function(function.clone(), args.argument.clone()),
+            None => Calldata::Hex(args.data.clone().unwrap_or_default()),
+        };
+        return Some(Operation::Call(contract.clone(), calldata));
     }
-    Ok(policy)
+
+    let operations = [
+        args.allowance.clone().map(Operation::Allowance),
+        args.permit.clone().map(Operation::Permit),
+        args.raw.clone().map(Operation::Raw),
+        args.message.clone().map(Operation::Message),
+        args.typed_data.clone().map(Operation::TypedData),
+    ];
+    operations.into_iter().flatten().next()
 }
 
 /// Returns the verdict and its reasons as lines.
@@ -100,6 +125,9 @@ fn describe(policy: &Document, outcome: &Outcome) -> Vec<String> {
         delay => format!("{verdict} after a wait of {}", delay.in_words()),
     }];
     lines.extend(outcome.reasons.iter().map(|reason| relabel(Some(policy), format!("  {reason}"))));
+    if let Some(until_ms) = outcome.until_ms {
+        lines.push(format!("  the wait ends at {}", format_utc(until_ms)));
+    }
     if outcome.verdict == TrialVerdict::Signed && !outcome.unasked.is_empty() {
         lines.push(format!("  it needs no approval of {}", outcome.unasked.join(", ")));
     }
@@ -126,6 +154,7 @@ pub(in crate::verbs) fn outcome_object(outcome: &Outcome) -> Value {
         "reasons": eval::reasons(&outcome.reasons),
         "groups": eval::groups(&outcome.groups),
         "delay_ms": outcome.delay.as_ms(),
+        "until_ms": outcome.until_ms,
         "unasked": outcome.unasked,
     })
 }

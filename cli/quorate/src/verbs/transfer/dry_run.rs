@@ -57,10 +57,10 @@ pub(super) async fn evaluate(
             wallet: transfer.wallet.clone(),
             amount: transfer.amount.clone(),
             to: Some(transfer.recipient.clone()),
-            listed_in: Vec::new(),
             memo: transfer.memo.clone(),
             fee_cap: transfer.fee_cap.clone(),
             lifetime: u64::try_from(transfer.lifetime.as_millis()).ok().map(Period::from_ms),
+            ..Payment::default()
         };
         let outcome = trial
             .submit(&payment, wallet)
