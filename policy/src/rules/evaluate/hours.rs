@@ -24,7 +24,10 @@ pub(super) fn check(
     needs: &mut Needs,
     denials: &mut Vec<Reason>,
 ) {
-    let start_ms = needs.not_before_ms.max(now_ms);
+    let earliest_ms = submission_end_ms.max(now_ms);
+    let opens_in_time = opening(matched, earliest_ms, needs.expires_ms).is_some();
+    // A delay from approval must not hide the denial by ending in hours that come after the expiry.
+    let start_ms = if opens_in_time { needs.not_before_ms.max(now_ms) } else { earliest_ms };
     let is_closed = |hours: &Hours| !hours.is_open(start_ms);
     let Some((id, hours)) = matched.hours().find(|(_, hours)| is_closed(hours)) else {
         return;
@@ -40,7 +43,7 @@ pub(super) fn check(
 
     let expiry = format_utc(needs.expires_ms);
     let problem = format!("the request expires at {expiry}, before all its hours are open");
-    if opening(matched, submission_end_ms.max(now_ms), needs.expires_ms).is_some() {
+    if opens_in_time {
         // Other parties may have held the approvals for longer, so this is no denial.
         needs.reasons.push(reason.remedy(problem));
         return;

@@ -232,6 +232,18 @@ fn a_delay_from_approval_that_ends_after_the_closing_is_no_denial() {
 }
 
 #[test]
+fn a_delay_from_approval_that_ends_in_hours_after_the_expiry_hides_no_denial() {
+    let conditions = "require = [{ group = 'risk', min = 1 }]\ndelay = '2h'\nexpires = '8h'\n";
+    let mut party = party(&(office() + conditions));
+    let request = raw(&party, &coins(DESK, 1, 0));
+    let approval = [party.vote(&request, "dave", Decision::Approve)];
+    party.now_ms = OPENING - HOUR;
+    party.first_seen.insert(request.digest(), NOW);
+    party.first_seen.insert(time_key(&approval[0]), party.now_ms);
+    assert_eq!(denied(&party.decide(&request, &approval)), [Code::Expired]);
+}
+
+#[test]
 fn transfers_and_attempts_wait_for_the_hours_and_cancellations_do_not() {
     let mut party = party(&office());
     for request in relayed(&party, 1) {
