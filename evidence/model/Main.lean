@@ -4,6 +4,7 @@ import Quorate.Assumptions
 import Quorate.Classify
 import Quorate.Evaluate
 import Quorate.Schema
+import Std.Time.Date
 
 /-!
 Reads one JSON `Case` per line, and answers each with its classification and verdicts. The keys of
@@ -39,6 +40,16 @@ instance : FromJson BudgetUnit where
     .asset <$> json.getObjValAs? String "asset" <|>
       .currency <$> json.getObjValAs? String "currency"
 
+instance : FromJson Hours where
+  fromJson? json := do
+    let always : Hours := { zoneRule := ← json.getObjValAs? String "zoneRule" }
+    let days? (key : String) := json.getObjValAs? (Option (List Nat)) key
+    return { always with
+      days := (← days? "days").getD always.days
+      daysOfMonth := (← days? "daysOfMonth").getD always.daysOfMonth
+      fromMinute := ← json.getObjValAs? Nat "fromMinute"
+      untilMinute := ← json.getObjValAs? Nat "untilMinute" }
+
 deriving instance FromJson for BuiltIn, Chains, Scope, Limit, Quorum, Requirement, Rule,
   BudgetSplit, Budget, Denomination, Price, Principal, Wallet, AddressEntry, Policy, Call, Transfer,
   Request, Debit, Quantity, Counter, Charge, LedgerEntry, Approval, Facts
@@ -48,7 +59,27 @@ structure Submission where
   facts : Facts
   deriving FromJson
 
+/-- The meaning of a zone rule around one change of the clocks. -/
+structure Zone where
+  rule : String
+  /-- The minutes by which local time is ahead of UTC, before `changeMs` and from then on. -/
+  offsetBefore : Int
+  offsetAfter : Int
+  changeMs : Nat
+  deriving FromJson
+
+def Zone.offset (zone : Zone) (minute : Nat) : Int :=
+  if minute * minuteMs < zone.changeMs then zone.offsetBefore else zone.offsetAfter
+
+def calendarOf (zones : List Zone) : Calendar := fun rule minute =>
+  let shifted : Int := minute + ((zones.find? (·.rule = rule)).map (·.offset minute)).getD 0
+  let date := Std.Time.PlainDate.ofEpochDay (.ofInt (shifted / (24 * 60)))
+  { weekday := date.weekday.toOrdinal.toNat
+    dayOfMonth := date.day.toNat
+    minute := (shifted % (24 * 60)).toNat }
+
 structure Case extends Change where
+  zones : List Zone
   requests : List Submission
   deriving FromJson
 
@@ -97,13 +128,19 @@ def approvalDelays (policy : Policy) (q : Query) : List Rule :=
   let delayed := rules.map fun rule => { rule with delayMs := policy.holdMs q rule }
   delayed.filter fun rule => 0 < rule.delayMs && !rule.require.isEmpty
 
-/-- Returns the start that a waiting request is told. It includes the delay from approval that would
-end last, once that delay has started. -/
-def reportedStartMs (policy : Policy) (q : Query) : Nat :=
+/-- Returns the end of a request's delays. It includes the delay from approval that would end last,
+once that delay has started. -/
+def reportedDelayEndMs (policy : Policy) (q : Query) : Nat :=
   let endMs (rule : Rule) := (approvedMs? policy q rule).getD q.facts.nowMs + rule.delayMs
   let last := ((approvalDelays policy q).mergeSort (endMs · ≤ endMs ·)).getLast?
   let running := last.filter fun it => q.facts.nowMs < endMs it && (approvedMs? policy q it).isSome
   max (q.delayEndMs (policy.matched q)) ((running.map endMs).getD 0)
+
+/-- Returns the start that a waiting request is told: the next opening, if the hours are closed when
+its delays end and open before it expires. -/
+def reportedStartMs (policy : Policy) (q : Query) : Nat :=
+  let endMs := reportedDelayEndMs policy q
+  if policy.isOpen q (max q.facts.nowMs endMs) then endMs else (policy.opening? q endMs).getD endMs
 
 def scopeText (counter : Counter) : String :=
   let owner (per : String) (name : Option Name) := (name.map (s!"/{per}/{·}")).getD ""
@@ -144,6 +181,21 @@ def vaultEffects (policy : Policy) (q : Query) : List String :=
     ("budget spared", result = .approved && charges policy q ≠ charges policy.withoutVaults q)]
   (effects.filter (·.2)).map (·.1)
 
+/-- Names the ways in which hours and waits bear on a request. -/
+def timeLockEffects (policy : Policy) (q : Query) : List String :=
+  let result := evaluate policy q
+  let withoutHours := { policy with rules := policy.rules.map ({ · with hours := none }) }
+  let waits := policy.budgets.filter fun it =>
+    it.applies policy q && it.above.any (·.require.isEmpty)
+  let effects := [
+    ("approved in hours", result = .approved && !(policy.hours q).isEmpty),
+    ("waits for hours", result = .needs && !policy.isOpen q q.facts.nowMs),
+    ("expires before hours", result.isDenied && !(evaluate withoutHours q).isDenied),
+    ("waits beyond budget",
+      result = .needs && waits.any fun it => policy.isCharged q it && !it.fits policy q),
+    ("uncharged after wait", result = .approved && waits.any (!policy.isCharged q ·))]
+  (effects.filter (·.2)).map (·.1)
+
 /-- Returns whether the verdict would differ if rolling limits counted the request's fee cap. -/
 def dependsOnReservedFee (policy : Policy) (q : Query) : Bool :=
   evaluate policy q ≠ evaluate policy { q with request.isTransferRequest := false }
@@ -153,11 +205,12 @@ def answer (written : Case) : Json :=
     old := written.old.interpret written.chains
     new := written.new.interpret written.chains }
   let verdicts := case.requests.map fun { request, facts } =>
-    let q : Query := { chains := case.chains, request, facts }
+    let q : Query := { chains := case.chains, calendar := calendarOf case.zones, request, facts }
     Json.mkObj [
       ("old", verdict case.old q),
       ("new", verdict case.new q),
       ("vaultEffects", toJson (vaultEffects case.new q)),
+      ("timeLockEffects", toJson (timeLockEffects case.new q)),
       ("dependsOnReservedFee", dependsOnReservedFee case.new q),
       ("assumptionsHold", !request.transfers.isEmpty && Assumptions case.old case.new q)]
   .mkObj [

@@ -21,6 +21,7 @@ LIST, CRATE = "evidence/mutants/mutants_policy.toml", "policy"
 UNMODELLED = "Unmodelled"
 SCHEMA_4 = "Schema4"
 VAULT = "Vault"
+TIME_LOCK = "TimeLock"
 # No case is generated for governance, so its mutants are left to the example tests in one module.
 GOVERNANCE = "Governance"
 EXAMPLES = "safe_schema"
@@ -95,6 +96,9 @@ def test_for(mutant: Mutant) -> str:
     if mutant.rule.startswith(VAULT):
         compared = "classifications" if "/classify" in mutant.file else "verdicts"
         return f"comparison::vault_{compared}_agree"
+    if mutant.rule.startswith(TIME_LOCK):
+        compared = "classifications" if "/classify" in mutant.file or mutant.function == "is_within" else "verdicts"
+        return f"comparison::time_lock_{compared}_agree"
     return "comparison::classifications_agree" if "/classify" in mutant.file else "comparison::verdicts_agree"
 
 

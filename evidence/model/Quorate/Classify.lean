@@ -40,6 +40,7 @@ def Policy.imposes (policy : Policy) (rules : List Rule) (old : Rule) : Bool :=
       rules.any (group ∈ ·.groups)) &&
   (old.delayMs = 0 || rules.any (old.delayMs ≤ ·.delayMs)) &&
   old.expiresMs.all (fun expires => rules.any (·.expiresMs.any (· ≤ expires))) &&
+  old.hours.all (fun hours => rules.any (·.hours.any (·.isWithin hours))) &&
   (!old.isStrict || policy.hasStrictTransfers || rules.any (·.isStrict))
 
 def isBoundKept (new old : Option Nat) : Bool := old.all fun old => new.any (· ≤ old)

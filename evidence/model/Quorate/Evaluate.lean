@@ -1,6 +1,8 @@
 import Quorate.Budgets
 
-/-! Decides whether a request may be signed now (`evaluate/{raw,budgets,conditions,quorums}.rs`). -/
+/-!
+Decides whether a request may be signed now (`evaluate/{raw,budgets,conditions,quorums,hours}.rs`).
+-/
 
 namespace Quorate
 
@@ -78,12 +80,23 @@ def isReachable (rule : Rule) : Bool :=
 def expiresMs : Nat :=
   (((policy.applicable q).filterMap (·.expiresMs)).map (q.seenMs + ·)).foldr min q.request.expiresMs
 
+/-- Returns the hours of the rules that apply. -/
+def hours : List Hours := (policy.applicable q).filterMap (·.hours)
+
+def isOpen (ms : Nat) : Bool := (policy.hours q).all (·.isOpen q.calendar ms)
+
+/-- Returns the first instant from now and from the end of a delay at which the hours are open,
+unless the request expires first. -/
+def opening? (delayEndMs : Nat) : Option Nat :=
+  commonOpening? q.calendar (policy.hours q) (max q.facts.nowMs delayEndMs) (policy.expiresMs q)
+
 /-- Returns whether signing the request charges a budget. The ledger has no part in this. -/
 def isCharged (budget : Budget) : Bool :=
   budget.applies policy q && !budget.above.any (policy.meets q)
 
 def canMeet (rule : Rule) : Bool :=
-  policy.isReachable q rule && q.seenMs + rule.delayMs < policy.expiresMs q
+  policy.isReachable q rule && q.seenMs + rule.delayMs < policy.expiresMs q &&
+    ((policy.hours q).isEmpty || (policy.opening? q (q.seenMs + rule.delayMs)).isSome)
 
 /-- Returns the rules that the request must meet to be signed now: those that apply, and the `above`
 of each budget that it does not fit. -/
@@ -103,7 +116,7 @@ def isRejected : Bool :=
     it.id ∈ q.facts.rejecters &&
       (it.isPerson || (policy.matched q).any (·.groups.any (· ∈ it.groups)))
 
-/-- Returns the time before which the request is not signed, unless a budget refills. -/
+/-- Returns the end of the request's delays from submission, unless a budget refills. -/
 def notBeforeMs : Nat := q.delayEndMs (policy.required q)
 
 def hasInitiator : Bool :=
@@ -134,7 +147,7 @@ def requestDenials (wallet : Wallet) : List Code :=
   check (!policy.isRejected q) .rejected ++
   check (policy.budgets.all fun it => it.above.isSome || it.fits policy q) .limit ++
   check ((policy.matched q).all (policy.isReachable q)) .approvalsUnreachable ++
-  check (max q.facts.nowMs (q.delayEndMs (policy.matched q)) < policy.expiresMs q) .expired
+  check (policy.opening? q (q.delayEndMs (policy.matched q))).isSome .expired
 
 def denials : List Code :=
   let initiator := check (policy.hasInitiator q) .initiator
@@ -144,9 +157,10 @@ def denials : List Code :=
     let early := initiator ++ check (wallet.chain = q.request.chain) .chainMismatch
     if early = [] then policy.requestDenials q wallet else early
 
-/-- Returns whether the approvals are complete and the delay has ended. -/
+/-- Returns whether the approvals are complete, the delay has ended and the hours are open. -/
 def isReady : Bool :=
-  (policy.required q).all (policy.isApproved q) && policy.notBeforeMs q ≤ q.facts.nowMs
+  (policy.required q).all (policy.isApproved q) && policy.notBeforeMs q ≤ q.facts.nowMs &&
+    policy.isOpen q q.facts.nowMs
 
 end Policy
 

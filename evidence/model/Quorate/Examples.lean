@@ -61,9 +61,14 @@ def nested : Transfer where
 def wrapped : Transfer :=
   { kind := .splTransfer, asset := .token "wsol", to := "account", owner := "shop", amount := 40 }
 
+/-- It is always Monday the 25th. In the zone "summer", clocks skip from 00:05 to 00:10. -/
+def calendar : Calendar := fun zoneRule minute =>
+  ⟨1, 25, if zoneRule = "summer" ∧ 5 ≤ minute then minute + 5 else minute⟩
+
 /-- A request that was first seen at time 1000, from a wallet that spent 50 at time 900. -/
 def query (wallet : Name) (t : Transfer) (nowMs : Nat) (approvers : List Name) : Query where
   chains
+  calendar
   request := { wallet, chain := wallet, initiator := "bot", expiresMs := 9000, transfers := [t] }
   facts := {
     nowMs
@@ -257,6 +262,80 @@ example : let majority := { rewritten 4 lax with acceptsMajority := true }
 example : (change (rewritten 3 lax) (rewritten 3 lax (some 20000))).isTightening ∧
     (change (rewritten 4 lax) (rewritten 4 lax (some 19999))).isTightening ∧
     ¬(change (rewritten 4 lax) (rewritten 4 lax (some 20000))).isTightening := by decide +kernel
+
+/-! ## Time locks -/
+
+def between (fromMinute untilMinute : Nat) (zoneRule : String := "utc") : Hours :=
+  { fromMinute, untilMinute, zoneRule }
+
+/-- A policy with one rule for each of these hours, and one without. -/
+def office (all : List Hours) : Policy :=
+  rewritten 4 (policy (all.map ({ id := "office", hours := some · }) ++ [{ id := "all" }]))
+
+/-- A request that expires at 00:20. -/
+def atTime (nowMs : Nat) : Query := { payment 40 nowMs with request.expiresMs := 20 * minuteMs }
+
+/-- Hours include their start and not their end. -/
+example : evaluate (office [between 2 8]) (atTime (2 * minuteMs - 1)) = .needs ∧
+    evaluate (office [between 2 8]) (atTime (2 * minuteMs)) = .approved ∧
+    evaluate (office [between 2 8]) (atTime (8 * minuteMs - 1)) = .approved ∧
+    evaluate (office [between 2 8]) (atTime (8 * minuteMs)) = .denied [.expired] := by
+  decide +kernel
+
+/-- The hours of all rules must be open at once, and a time that the clocks skip is never open. -/
+example : (office [between 2 8, between 4 12]).opening? (atTime 1000) 0 = some (4 * minuteMs) ∧
+    evaluate (office [between 2 4, between 4 12]) (atTime 1000) = .denied [.expired] ∧
+    (office [between 7 12 "summer"]).opening? (atTime 1000) 0 = some (5 * minuteMs) ∧
+    evaluate (office [between 6 9 "summer"]) (atTime 1000) = .denied [.expired] := by
+  decide +kernel
+
+example := approved_within_hours (policy := office [between 2 8]) (q := atTime (2 * minuteMs))
+  (by decide +kernel) (.head _) rfl
+
+example := denied_without_opening (policy := office [between 2 8])
+  (q := { payment 40 1000 with request.expiresMs := 1010 }) fun ms unexpired _ => by
+    have early : ms / minuteMs = 0 := Nat.div_eq_of_lt (Nat.lt_trans unexpired (by decide +kernel))
+    rw [isOpen_iff]
+    intro each
+    have isOpen := each _ (.head _) _ rfl
+    rw [Hours.isOpen, early] at isOpen
+    exact absurd isOpen (by decide +kernel)
+
+theorem narrower_hours_tighten :
+    (change (office [between 2 8]) (office [between 3 8])).isTightening := by decide +kernel
+
+example := tightening_opens_no_hours (q := atTime 1000) (ms := 3 * minuteMs) narrower_hours_tighten
+  (by decide +kernel) (by decide +kernel) (by decide +kernel)
+
+/-- Adding hours is a tightening. Removing them, widening them or changing their zone is not. -/
+example : (change (office []) (office [between 2 8])).isTightening ∧
+    ¬(change (office [between 2 8]) (office [])).isClassifiedTightening ∧
+    ¬(change (office [between 2 8]) (office [between 2 9])).isClassifiedTightening ∧
+    ¬(change (office [between 2 8]) (office [between 3 4 "summer"])).isClassifiedTightening := by
+  decide +kernel
+
+/-- A budget beyond which a payment only waits. -/
+def waiting (delayMs : Nat) : Budget :=
+  { daily 200 0 with above := some { id := "daily", delayMs } }
+
+def patient (budget : Budget) : Policy := { budgeted budget 21 with schema := 4 }
+
+/-- A payment that fits goes at once. Another waits, from now if the party has not seen it. -/
+example : evaluate (patient (waiting 20)) (payment 40 1000) = .approved ∧
+    evaluate (patient (waiting 20)) (payment 60 1019) = .needs ∧
+    evaluate (patient (waiting 20)) (payment 60 1020) = .approved ∧
+    evaluate (patient (waiting 20)) { payment 60 1020 with facts.firstSeenMs := none } = .needs := by
+  decide +kernel
+
+example := uncharged_payment_has_waited (policy := patient (waiting 20)) (q := payment 60 1020)
+  (by decide +kernel) (.head _) (by decide +kernel)
+
+/-- Adding approvals to a wait is a tightening only if the wait is no shorter. -/
+example : (change (patient (waiting 20)) (patient (waiting 21))).isTightening ∧
+    (change (patient (waiting 20)) (patient (daily 200 20))).isTightening ∧
+    ¬(change (patient (waiting 20)) (patient (daily 200 19))).isClassifiedTightening ∧
+    ¬(change (patient (daily 200 20)) (patient (waiting 99))).isClassifiedTightening := by
+  decide +kernel
 
 /-! ## Vaults and the fee of a transfer request -/
 

@@ -1,3 +1,5 @@
+import Quorate.Hours
+
 /-! A parsed policy (`rules/document`), and the constants of the chain families. -/
 
 namespace Quorate
@@ -93,6 +95,8 @@ structure Rule where
   delayMs : Nat := 0
   isDelayFromApproval : Bool := false
   expiresMs : Option Nat := none
+  /-- The parser accepts them from schema 4, and not in a budget's `above`. -/
+  hours : Option Hours := none
   /-- Whether it needs strict acknowledgements, below schema 4. Only the classifier reads this. -/
   isStrict : Bool := false
 
@@ -130,7 +134,8 @@ structure Budget where
   count : Option Nat := none
   windowMs : Option Nat := none
   ignoresOtherAssets : Bool := false
-  /-- The rule whose approvals and delay exempt a request. Without one, it is a hard cap. -/
+  /-- The rule whose approvals and delay exempt a request. From schema 4, it may have a delay alone.
+  Without one, the budget is a hard cap. -/
   above : Option Rule := none
 
 /-- Returns a rule that matches the wallets and initiators that a budget covers. -/

@@ -115,6 +115,7 @@ structure Facts where
 /-- Every input of an evaluation besides the policy. -/
 structure Query where
   chains : Chains
+  calendar : Calendar
   request : Request
   facts : Facts
 

@@ -20,8 +20,8 @@ def Wallet.inSchema4 (chains : Chains) (wallet : Wallet) : Wallet :=
     { wallet with maxChangeIndex := wallet.maxChangeIndex.getD defaultMaxChangeIndex }
   else wallet
 
-/-- Returns the meaning of a policy as it is written. The delay of a budget's `above` runs from the
-approvals under every schema. -/
+/-- Returns the meaning of a policy as it is written. The delay of a budget's `above` runs from its
+approvals, if it has any, under every schema. -/
 def Policy.interpret (chains : Chains) (text : Policy) : Policy :=
   if text.schema < 4 then text
   else { text with

@@ -58,24 +58,25 @@ theorem approved_fits_or_meets_above (approved : evaluate policy q = .approved)
 theorem budgets_allow_nothing {fewer : List Budget} (subset : fewer ⊆ policy.budgets)
     (approved : evaluate policy q = .approved) :
     evaluate { policy with budgets := fewer } q = .approved := by
-  have ⟨⟨wallet, passes⟩, approvals, delay⟩ := approved_iff.1 approved
+  have ⟨⟨wallet, passes⟩, approvals, delay, isOpen⟩ := approved_iff.1 approved
   have required : Policy.required { policy with budgets := fewer } q ⊆ policy.required q :=
     fun _ mem => mem_required.2 <|
       (mem_required.1 mem).imp_right (.imp fun _ => .imp_left (subset ·))
   exact approved_iff.2 ⟨⟨wallet, passes.without_budgets subset⟩,
-    fun rule mem => approvals rule (required mem), Nat.le_trans (delayEndMs_mono required) delay⟩
+    fun rule mem => approvals rule (required mem), Nat.le_trans (delayEndMs_mono required) delay,
+    isOpen⟩
 
 /-- Whatever a tightening approves, the old policy approves at the same time, with the same
 approvals and after the same spending. -/
 theorem tightening_allows_nothing_new (tightening : Change.isTightening ⟨q.chains, old, new⟩)
     (assumptions : Assumptions old new q) (unaffected : NoRejectionByBudget old q)
     (approved : evaluate new q = .approved) : evaluate old q = .approved :=
-  have ⟨⟨_, passes⟩, approvals, delay⟩ := approved_iff.1 approved
+  have ⟨⟨_, passes⟩, approvals, delay, isOpen⟩ := approved_iff.1 approved
   have h := TightenedRequest.of tightening assumptions passes
   approved_iff.2 ⟨h.old_passes unaffected,
     fun _ mem =>
       (h.required mem).isApproved (h.eligible (required_mem_oldRules mem)) h.sharedDelay approvals,
-    Nat.le_trans h.notBefore delay⟩
+    Nat.le_trans h.notBefore delay, h.isOpen isOpen⟩
 
 /-- Whatever the old policy denies, a tightening denies. -/
 theorem tightening_keeps_denials (tightening : Change.isTightening ⟨q.chains, old, new⟩)
@@ -176,6 +177,51 @@ theorem schema_4_tightening_bounds_change (schema : 4 ≤ oldText.schema)
     (interpret_bound schema (List.mem_of_find?_eq_some found) (chain ▸ bitcoin))
   have kept := (Option.all_eq_true _ _).1 (List.all_eq_true.1 bounds wallet mem) before found
   exact ⟨before, found, bound, is, (Option.all_eq_true _ _).1 kept bound is⟩
+
+/-!
+## Time locks
+
+Cancellations and fee bumps, which skip the hours, are not modelled.
+-/
+
+variable {hours : Hours} {ms : Nat}
+
+/-- No request is approved outside the hours of a rule that applies to it. -/
+theorem approved_within_hours (approved : evaluate policy q = .approved)
+    (mem : rule ∈ policy.applicable q) (own : hours ∈ rule.hours) :
+    hours.isOpen q.calendar q.facts.nowMs :=
+  isOpen_iff.1 (approved_iff.1 approved).2.2.2 rule mem hours own
+
+/-- A request is denied if, from now until it expires, its hours are never all open. -/
+theorem denied_without_opening
+    (closed : ∀ ms < policy.expiresMs q, q.facts.nowMs ≤ ms → ¬policy.isOpen q ms) :
+    (evaluate policy q).isDenied :=
+  Decidable.byContradiction fun undenied =>
+    have ⟨_, passes⟩ := not_denied_iff.1 undenied
+    have ⟨ms, later, unexpired, isOpen⟩ := passes.unexpired
+    closed ms unexpired (by omega) isOpen
+
+/-- An approved request to which a budget applies is charged and fits, or has waited for any delay
+of `above` since the party first saw it. -/
+theorem uncharged_payment_has_waited (approved : evaluate policy q = .approved)
+    (mem : budget ∈ policy.budgets) (applies : budget.applies policy q) :
+    (policy.isCharged q budget ∧ budget.fits policy q) ∨
+      ∃ above ∈ budget.above, above.delayMs = 0 ∨
+        ∃ seenMs ∈ q.facts.firstSeenMs, seenMs + above.delayMs ≤ q.facts.nowMs := by
+  by_cases met : ∃ above ∈ budget.above, policy.meets q above
+  · have ⟨above, is, meets⟩ := met
+    have waited := of_decide_eq_true (Bool.and_eq_true_iff.1 meets).2
+    refine .inr ⟨above, is, ?_⟩
+    cases seen : q.facts.firstSeenMs <;> simp [Query.seenMs, seen] at waited ⊢ <;> omega
+  · refine .inl ⟨?_, (approved_fits_or_meets_above approved mem).resolve_right met⟩
+    cases is : budget.above <;> simp_all [Policy.isCharged]
+
+/-- Unless a tightening denies a request, the old hours are open whenever the new ones are. -/
+theorem tightening_opens_no_hours (tightening : Change.isTightening ⟨q.chains, old, new⟩)
+    (assumptions : Assumptions old new q) (undenied : ¬(evaluate new q).isDenied)
+    (isOpen : new.isOpen q ms) : old.isOpen q ms :=
+  have ⟨_, passes⟩ := not_denied_iff.1 undenied
+  (TightenedRequest.of tightening assumptions passes).isOpen isOpen
 
 /-! ## Vaults -/
 

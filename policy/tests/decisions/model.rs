@@ -15,4 +15,5 @@ mod request;
 mod rule;
 mod tally;
 mod tightening;
+mod time_locks;
 mod vaults;

@@ -133,6 +133,17 @@ theorem expires : c.new.expiresMs q ≤ c.old.expiresMs q := by
   have := byRules rule (apply rule covering) shorter is
   omega
 
+theorem isOpen {ms : Nat} (is : c.new.isOpen q ms) : c.old.isOpen q ms := by
+  refine isOpen_iff.2 fun old mem hours own => ?_
+  have ⟨rules, kept, apply⟩ := h.applicable mem
+  simp [Policy.imposes, and_assoc, Option.mem_def.1 own, Option.any_eq_true] at kept
+  have ⟨rule, covering, narrower, has, within⟩ := kept.2.2.2.2.2.1
+  exact Hours.isOpen_of_isWithin within (isOpen_iff.1 is rule (apply rule covering) narrower has)
+
+/-- The old hours are open after every delay of the new policy, before the request expires. -/
+theorem inTime : InTime c.old q (q.delayEndMs (c.new.matched q)) :=
+  h.passes.unexpired.imp fun _ => .imp_right (.imp (Nat.lt_of_lt_of_le · h.expires) h.isOpen)
+
 theorem initiator : c.old.hasInitiator q := by
   have ⟨new, mem, _⟩ := List.any_eq_true.1 h.passes.initiator
   have ⟨old, known, _⟩ := List.any_eq_true.1 (List.all_eq_true.1 h.principals new mem)
@@ -160,29 +171,26 @@ theorem rejected (unaffected : NoRejectionByBudget c.old q) (was : c.old.isRejec
   exact ⟨new, by grind⟩
 
 /-- The old policy denies nothing for lack of approvers or of time. -/
-theorem canMeet (mem : old ∈ c.old.matched q) : c.old.canMeet q old := by
-  have unexpired := h.passes.unexpired
-  have expires := h.expires
+theorem canMeet (mem : old ∈ c.old.matched q) :
+    c.old.isReachable q old ∧ InTime c.old q (q.seenMs + old.delayMs) := by
   have imposed (required : old ∈ c.old.required q) (kept : Imposes c.new (c.new.matched q) old) :
-      c.old.canMeet q old := by
-    have := kept.delayEnd (q := q)
-    have reachable :=
-      kept.isReachable (h.eligible (required_mem_oldRules required)) h.passes.reachable
-    exact Bool.and_eq_true_iff.2 ⟨reachable, decide_eq_true (by omega)⟩
+      c.old.isReachable q old ∧ InTime c.old q (q.seenMs + old.delayMs) :=
+    ⟨kept.isReachable (h.eligible (required_mem_oldRules required)) h.passes.reachable,
+      h.inTime.of_le (Nat.le_trans kept.delayEnd (Nat.le_max_right _ _))⟩
   rcases mem_matched.1 mem with applies | ⟨before, known, is, ⟨_, met⟩ | ⟨beyond, never | can⟩⟩
   · have ⟨_, kept, apply⟩ := h.applicable applies
     exact imposed (mem_required.2 (.inl applies))
       (.of kept fun rule mem => mem_matched.2 (.inl (apply rule mem)))
   · have ⟨approved, ended⟩ := Bool.and_eq_true_iff.1 met
     have := of_decide_eq_true ended
-    exact Bool.and_eq_true_iff.2 ⟨isReachable_of_isApproved approved, decide_eq_true (by omega)⟩
+    exact ⟨isReachable_of_isApproved approved, h.inTime.of_le (by omega)⟩
   · obtain ⟨after, mem, budget, unfit, new, _, above, was, kept⟩ := h.exceeded known beyond
     cases is.symm.trans was
     have never := Bool.eq_false_iff.2 (mt budget.mayFit (Bool.eq_false_iff.1 never))
     exact imposed (mem_required.2 (.inr ⟨before, known, is, beyond⟩)) <| .of kept <|
       List.forall_mem_singleton.2
         (mem_matched.2 (.inr ⟨after, mem, above, .inr ⟨unfit, .inl never⟩⟩))
-  · exact can
+  · exact ⟨(Bool.and_eq_true_iff.1 (Bool.and_eq_true_iff.1 can).1).1, h.inTime.of_canMeet can⟩
 
 theorem capped (mem : before ∈ c.old.budgets) : before.above.isSome ∨ before.fits c.old q := by
   cases beyond : before.fits c.old q
@@ -213,12 +221,7 @@ theorem old_passes (unaffected : NoRejectionByBudget c.old q) : ∃ before, Pass
     unrejected :=
       Bool.eq_false_iff.2 (mt (h.rejected unaffected) (Bool.eq_false_iff.1 h.passes.unrejected))
     capped := fun _ => h.capped
-    reachable := fun _ mem => (Bool.and_eq_true_iff.1 (h.canMeet mem)).1
-    unexpired := by
-      have unexpired := h.passes.unexpired
-      have expires := h.expires
-      have seen : q.seenMs ≤ q.delayEndMs (c.new.matched q) := Nat.le_add_right _ _
-      have : q.delayEndMs (c.old.matched q) ≤ c.old.expiresMs q - 1 :=
-        delayEndMs_le.2 ⟨by omega, fun _ mem =>
-          Nat.le_sub_one_of_lt (of_decide_eq_true (Bool.and_eq_true_iff.1 (h.canMeet mem)).2)⟩
-      omega }⟩
+    reachable := fun _ mem => (h.canMeet mem).1
+    unexpired :=
+      have seen := h.inTime.of_le (Nat.le_trans (Nat.le_add_right _ _) (Nat.le_max_right _ _))
+      seen.delayEnd fun _ mem => (h.canMeet mem).2 }⟩

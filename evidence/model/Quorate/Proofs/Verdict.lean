@@ -1,4 +1,4 @@
-import Quorate.Evaluate
+import Quorate.Proofs.Hours
 
 /-! Restates the checks of `evaluate` as propositions. -/
 
@@ -58,7 +58,7 @@ structure Passes (policy : Policy) (q : Query) (wallet : Wallet) : Prop where
   unrejected : policy.isRejected q = false
   capped : ∀ budget ∈ policy.budgets, budget.above.isSome ∨ budget.fits policy q
   reachable : ∀ rule ∈ policy.matched q, policy.isReachable q rule
-  unexpired : max q.facts.nowMs (q.delayEndMs (policy.matched q)) < policy.expiresMs q
+  unexpired : InTime policy q (q.delayEndMs (policy.matched q))
 
 @[simp] theorem check_eq_nil {passes : Bool} {code : Code} : check passes code = [] ↔ passes := by
   simp [check]
@@ -97,10 +97,10 @@ theorem not_denied_iff : ¬(evaluate policy q).isDenied ↔ ∃ wallet, Passes p
 theorem approved_iff : evaluate policy q = .approved ↔
     (∃ wallet, Passes policy q wallet) ∧
       (∀ rule ∈ policy.required q, policy.isApproved q rule) ∧
-      policy.notBeforeMs q ≤ q.facts.nowMs := by
+      policy.notBeforeMs q ≤ q.facts.nowMs ∧ policy.isOpen q q.facts.nowMs := by
   have : evaluate policy q = .approved ↔ policy.denials q = [] ∧ policy.isReady q := by
     grind [evaluate]
-  simp [this, denials_eq_nil, Policy.isReady]
+  simp [this, denials_eq_nil, Policy.isReady, and_assoc]
 
 theorem Passes.wallet_mem (h : Passes policy q wallet) : wallet ∈ policy.wallets :=
   List.mem_of_find?_eq_some (sender_iff.1 h.sender).1
@@ -128,7 +128,7 @@ theorem delayEndMs_mono {few many : List Rule} (h : few ⊆ many) :
 
 theorem meets_of_approved (approved : evaluate policy q = .approved)
     (mem : rule ∈ policy.required q) : policy.meets q rule :=
-  have ⟨_, approvals, delay⟩ := approved_iff.1 approved
+  have ⟨_, approvals, delay, _⟩ := approved_iff.1 approved
   Bool.and_eq_true_iff.2 ⟨approvals rule mem, decide_eq_true ((delayEndMs_le.1 delay).2 rule mem)⟩
 
 theorem Passes.without_budgets (h : Passes policy q wallet) {fewer : List Budget}
@@ -143,8 +143,7 @@ theorem Passes.without_budgets (h : Passes policy q wallet) {fewer : List Budget
       exact ⟨it, known, rejects, may.imp_right (.imp fun _ => .imp_left (matched ·))⟩
     capped := fun budget mem => h.capped budget (subset mem)
     reachable := fun rule mem => h.reachable rule (matched mem)
-    unexpired :=
-      Nat.lt_of_le_of_lt (by have := delayEndMs_mono (q := q) matched; omega) h.unexpired }
+    unexpired := h.unexpired.of_le (by have := delayEndMs_mono (q := q) matched; omega) }
 
 theorem le_expiresMs {ms : Nat} : ms ≤ policy.expiresMs q ↔
     ms ≤ q.request.expiresMs ∧

@@ -79,6 +79,15 @@ impl Generator<'_> {
             let budget = self.budget(format!("budget{number}"), policy);
             policy.budgets.push(budget);
         }
+        // The parser accepts a wait without an approver only under a bound. No total reaches it.
+        if self.uses_time_locks(85) {
+            policy.budgets.push(BudgetSpec {
+                id: "cap".to_owned(),
+                unit: Some(UnitSpec::Currency("USD")),
+                max: Some(1_000 * CURRENCY_STEP),
+                ..BudgetSpec::default()
+            });
+        }
     }
 
     fn price(&self, asset: &DenominationSpec) -> PriceSpec {
@@ -122,6 +131,10 @@ impl Generator<'_> {
     }
 
     fn above(&self) -> RuleSpec {
+        if self.uses_time_locks(70) {
+            return self.wait();
+        }
+
         let random = &self.random;
         let groups = random.few(&GROUPS).into_iter();
         let conditions = ConditionSpec {
@@ -163,6 +176,13 @@ impl Generator<'_> {
             13..=15 => budget.above.iter_mut().for_each(|it| self.change_approvals(it)),
             16 => drop(policy.budgets.remove(index)),
             _ => self.change_worth(policy),
+        }
+    }
+
+    /// Replaces each wait without an approver with another `above`, which is usually a wait too.
+    pub(super) fn change_waits(&self, budgets: &mut [BudgetSpec]) {
+        for budget in budgets.iter_mut().filter(|budget| budget.wait_ms().is_some()) {
+            budget.above = Some(self.above());
         }
     }
 
@@ -242,9 +262,26 @@ impl BudgetSpec {
         self.except_to.take_if(|it| *it == DestinationSpec::Any);
         if let Some(above) = &mut self.above {
             above.id.clone_from(&self.id);
-            above.conditions.is_delay_from_approval = true;
+            above.conditions.is_delay_from_approval = !above.conditions.require.is_empty();
         }
         has_counter || self.each.is_some()
+    }
+
+    /// Returns the delay of its `above`, if that requires no approval.
+    pub(super) fn wait_ms(&self) -> Option<u64> {
+        let conditions = &self.above.as_ref()?.conditions;
+        conditions.require.is_empty().then_some(conditions.delay_ms)
+    }
+
+    pub(super) fn remove_wait(&mut self) {
+        self.above.take_if(|above| above.conditions.require.is_empty());
+    }
+
+    /// Returns whether it is a hard cap on the amount of all payments.
+    pub(super) const fn caps_everything(&self) -> bool {
+        let covers_all = self.wallets.is_none() && self.initiators.is_none();
+        let exempts_nothing = self.except_to.is_none() && !self.ignores_other_assets;
+        self.above.is_none() && self.max.is_some() && covers_all && exempts_nothing
     }
 }
 

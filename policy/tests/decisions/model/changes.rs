@@ -25,6 +25,8 @@ impl Generator<'_> {
         while new == *old || self.random.percent(15) {
             match self.random.below(12) {
                 _ if self.uses_vaults(40) => self.change_vaults(&mut new),
+                _ if self.uses_time_locks(40) => self.change_hours(&mut new.rules),
+                _ if self.uses_time_locks(50) => self.change_waits(&mut new.budgets),
                 _ if self.uses_schema_4(8) => new.schema = if old.schema == 4 { 3 } else { 4 },
                 _ if self.uses_schema_4(6) => new.accepts_majority ^= true,
                 _ if self.uses_schema_4(12) => {
@@ -138,6 +140,10 @@ impl Generator<'_> {
     pub(super) fn change_approvals(&self, rule: &mut RuleSpec) {
         let random = &self.random;
         let ConditionSpec { require, delay_ms, is_delay_from_approval, .. } = &mut rule.conditions;
+        if require.is_empty() {
+            return;
+        }
+
         let index = random.index(require);
         let other = self.requirement(require[index].group);
         match random.below(5) {

@@ -10,7 +10,7 @@ use super::driver::ModelDriver;
 use super::fixture::{Features, Fixture};
 use super::outcome::ChangeClass;
 use super::tally::Tally;
-use super::vaults;
+use super::{time_locks, vaults};
 use crate::decisions::support::{installed, parse};
 
 /// The reasons for a denial that the model has.
@@ -33,6 +33,15 @@ const DENIALS: [&str; 13] = [
 /// The ways in which vaults bear on a request, as the model's driver names them.
 const VAULT_EFFECTS: [&str; 5] =
     ["payment approved", "payment waits", "payment not plain", "limit spared", "budget spared"];
+
+/// The ways in which hours and waits bear on a request, as the model's driver names them.
+const TIME_LOCK_EFFECTS: [&str; 5] = [
+    "approved in hours",
+    "waits for hours",
+    "expires before hours",
+    "waits beyond budget",
+    "uncharged after wait",
+];
 
 #[test]
 #[ignore = "slow: parses thousands of policies"]
@@ -91,6 +100,22 @@ fn vault_classifications_agree() {
 }
 
 #[test]
+#[ignore = "slow: parses thousands of policies"]
+fn time_lock_classifications_agree() {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_classifications(&fixtures, Features::TimeLocks, 0..100) else {
+        return;
+    };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require(fixture, "hours added", &["tighten"]);
+        tally.require(fixture, "hours removed", &["loosen"]);
+        tally.require(fixture, "hours changed", &["tighten", "loosen"]);
+        tally.require(fixture, "wait changed", &["tighten", "loosen"]);
+    }
+}
+
+#[test]
 #[ignore = "slow: evaluates thousands of signed requests"]
 fn verdicts_agree() {
     let fixtures = Fixture::all();
@@ -142,6 +167,18 @@ fn vault_verdicts_agree() {
     }
 }
 
+#[test]
+#[ignore = "slow: evaluates thousands of signed requests"]
+fn time_lock_verdicts_agree() {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_verdicts(&fixtures, Features::TimeLocks, 0..240) else { return };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require_verdicts(fixture);
+        tally.require(fixture, "time lock", &TIME_LOCK_EFFECTS);
+    }
+}
+
 /// Returns `None` if there is no driver.
 fn compare_classifications(
     fixtures: &[Fixture],
@@ -164,6 +201,7 @@ fn compare_classifications(
             let section = match features {
                 Features::Schema4 => format!("schema {} to {}", case.old.schema, new.schema),
                 Features::Vaults => vaults::describe_change(&case.old, &new).to_owned(),
+                Features::TimeLocks => time_locks::describe_change(&case.old, &new).to_owned(),
                 _ => "change".to_owned(),
             };
             tally.add(case.generator.fixture, &section, code.name());
@@ -193,6 +231,9 @@ fn compare_verdicts(fixtures: &[Fixture], features: Features, seeds: Range<u64>)
             tally.add_outcome(generator.fixture, &code, scenario.labels());
             for effect in &verdicts.vault_effects {
                 tally.add(generator.fixture, "vault", effect);
+            }
+            for effect in &verdicts.time_lock_effects {
+                tally.add(generator.fixture, "time lock", effect);
             }
             if verdicts.depends_on_reserved_fee {
                 tally.add(generator.fixture, "transfer request", "fee cap spared");

@@ -16,6 +16,7 @@ use super::outcome::{ChangeClass, Outcome};
 use super::payload::{bitcoin, evm, solana};
 use super::policy::PolicySpec;
 use super::request::Scenario;
+use super::time_locks::{ZONES, ZoneSpec};
 use crate::decisions::support::wallet_key;
 
 pub(super) struct ModelDriver {
@@ -27,6 +28,7 @@ pub(super) struct ModelDriver {
 #[derive(Serialize)]
 struct ModelInput<'a> {
     chains: &'a Value,
+    zones: &'a [ZoneSpec],
     old: &'a PolicySpec,
     new: &'a PolicySpec,
     requests: &'a [Scenario],
@@ -47,6 +49,8 @@ pub(super) struct ModelVerdicts {
     pub(super) assumptions_hold: bool,
     /// The ways in which the new policy's vaults bear on the request.
     pub(super) vault_effects: Vec<String>,
+    /// The ways in which the new policy's hours and waits bear on the request.
+    pub(super) time_lock_effects: Vec<String>,
     /// Whether the verdict would differ if rolling limits counted a transfer request's fee cap.
     pub(super) depends_on_reserved_fee: bool,
 }
@@ -76,8 +80,8 @@ impl ModelDriver {
         new: &PolicySpec,
         requests: &[Scenario],
     ) -> ModelAnswer {
-        let input = serde_json::to_string(&ModelInput { chains: &self.chains, old, new, requests })
-            .unwrap();
+        let input = ModelInput { chains: &self.chains, zones: &ZONES, old, new, requests };
+        let input = serde_json::to_string(&input).unwrap();
         writeln!(self.child.stdin.as_ref().unwrap(), "{input}").unwrap();
         let mut line = String::new();
         self.answers.read_line(&mut line).unwrap();

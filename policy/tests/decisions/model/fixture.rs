@@ -19,6 +19,8 @@ pub(super) enum Features {
     Schema4,
     /// Those of `Schema4`, with vaults, memos, and more limits and transfer requests.
     Vaults,
+    /// Those of `Schema4`, with working hours and budgets whose `above` has a delay alone.
+    TimeLocks,
     /// Those of `Modelled`, and typed data, defined functions, creations, the risk gate and
     /// changing fee allowances.
     Extended,
@@ -26,11 +28,11 @@ pub(super) enum Features {
 
 impl Features {
     pub(super) const fn has_budgets(self) -> bool {
-        matches!(self, Self::Budgets | Self::Schema4 | Self::Vaults)
+        matches!(self, Self::Budgets | Self::Schema4 | Self::Vaults | Self::TimeLocks)
     }
 
     pub(super) const fn has_schema_4(self) -> bool {
-        matches!(self, Self::Schema4 | Self::Vaults)
+        matches!(self, Self::Schema4 | Self::Vaults | Self::TimeLocks)
     }
 }
 
@@ -123,6 +125,11 @@ impl Generator<'_> {
     /// Decides whether to use one of the features that [`Features::Vaults`] adds.
     pub(super) fn uses_vaults(&self, probability: u64) -> bool {
         self.features == Features::Vaults && self.random.percent(probability)
+    }
+
+    /// Decides whether to use one of the features that [`Features::TimeLocks`] adds.
+    pub(super) fn uses_time_locks(&self, probability: u64) -> bool {
+        self.features == Features::TimeLocks && self.random.percent(probability)
     }
 
     /// Decides whether to use a feature that the model does not have.

@@ -126,6 +126,7 @@ impl Generator<'_> {
             rules.push(rule);
         }
         self.add_vault_rules(&mut rules);
+        self.add_hours_rules(&mut rules);
         // The classifier has a special case for policies that pay only to the allow-list.
         let is_listed_only = random.percent(25);
         for (number, rule) in rules.iter_mut().enumerate() {
@@ -268,6 +269,7 @@ impl PolicySpec {
             // Schema 4 refuses `delay_from`. The model derives the start of a delay itself.
             rule.conditions.is_delay_from_approval &= self.schema < 4;
             rule.conditions.is_strict &= self.schema < 4;
+            rule.conditions.hours.take_if(|_| self.schema < 4);
             if let Some(group) = rule.initiator_group {
                 rule.initiators = Some(members(group));
             }
@@ -284,6 +286,9 @@ impl PolicySpec {
                 && budget.wallets.as_mut().is_none_or(|it| narrow(it, &wallets))
                 && budget.initiators.as_mut().is_none_or(|it| narrow(it, &principals))
         });
+        if self.schema < 4 || !self.budgets.iter().any(BudgetSpec::caps_everything) {
+            self.budgets.iter_mut().for_each(BudgetSpec::remove_wait);
+        }
 
         self.gate.take_if(|gate| !narrow(&mut gate.wallets, &wallets));
         for wallet in &mut self.wallets {

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::fixture::{ExtendedTarget, Generator, NATIVE};
 use super::policy::{GROUPS, INITIATORS, WALLETS};
+use super::time_locks::HoursSpec;
 use crate::decisions::support::{HOUR, MINUTE};
 
 pub(super) type Names = BTreeSet<&'static str>;
@@ -57,6 +58,7 @@ pub(super) struct ConditionSpec {
     pub(super) is_delay_from_approval: bool,
     pub(super) expires_ms: Option<u64>,
     pub(super) is_strict: bool,
+    pub(super) hours: Option<HoursSpec>,
 }
 
 #[derive(Clone, PartialEq, Serialize)]
@@ -141,6 +143,7 @@ impl Generator<'_> {
             is_delay_from_approval: self.uses_budgets(70),
             expires_ms: random.percent(25).then(|| MINUTE * random.pick(&[20, 30, 60])),
             is_strict: random.percent(8),
+            hours: self.uses_time_locks(25).then(|| self.hours()),
         }
     }
 
@@ -271,6 +274,7 @@ impl fmt::Display for RuleSpec {
             self.conditions.delay_pair(),
             pair("delay_from", is_delay_from_approval.then_some("approval")),
             pair("expires", expires_ms.map(period)),
+            self.conditions.hours.as_ref().map(|hours| format!("hours = {hours}")),
             pair("acknowledgements", is_strict.then_some("strict")),
         ];
         lines.into_iter().flatten().try_for_each(|line| writeln!(f, "{line}"))
