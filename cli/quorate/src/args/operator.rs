@@ -282,6 +282,11 @@ pub(crate) enum PolicyCommand {
         after_help = "Examples:\n  quorate policy acknowledgements strict\n  quorate policy acknowledgements majority --draft policy.toml"
     )]
     Acknowledgements(Box<super::change::PolicyAcknowledgementsArgs>),
+    /// Set or remove the days and times at which a rule's payments are signed
+    #[command(
+        after_help = "Examples:\n  quorate policy hours salaries --days mon-fri --from 09:00 --until 17:00 --zone Europe/Berlin\n  quorate policy hours salaries --days-of-month 25-31 --zone UTC --draft next.toml\n  quorate policy hours salaries --remove"
+    )]
+    Hours(Box<super::change::PolicyHoursArgs>),
     /// Draft rules for a contract's functions from its ABI or its ERC-7730 descriptor
     #[command(
         after_help = "Examples:\n  quorate policy import-abi Disperse.json --wallet hot --contract 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed\n  quorate policy import-abi calldata-pool.json --wallet hot --function supply --draft next.toml"
@@ -293,12 +298,12 @@ pub(crate) enum PolicyCommand {
     /// Say who may pay what under a policy, and who approves beyond that
     #[command(after_help = "Examples:\n  quorate policy explain policy.toml")]
     Explain(PolicyExplainArgs),
-    /// Show the verdict on one payment, without keys or a cluster
+    /// Show the verdict on one payment, call or message, without keys or a cluster
     ///
     /// Nothing has been spent yet. Exits with 0 if the payment would be signed, 4 if it would be
     /// denied, and 5 if it would wait.
     #[command(
-        after_help = "Examples:\n  quorate policy try policy.toml --initiator ann --wallet hot --amount \"2 ETH\"\n  quorate policy try policy.toml --initiator ann --wallet hot --amount \"2 ETH\" --listed-in suppliers --approved-by bob"
+        after_help = "Examples:\n  quorate policy try policy.toml --initiator ann --wallet hot --amount \"2 ETH\"\n  quorate policy try policy.toml --initiator ann --wallet hot --amount \"2 ETH\" --listed-in suppliers --approved-by bob\n  quorate policy try policy.toml --initiator ann --wallet hot --allowance \"500 USDC\" --gate ask"
     )]
     Try(Box<PolicyTryArgs>),
     /// Check a policy against files of payments with their expected verdicts, without keys or a
