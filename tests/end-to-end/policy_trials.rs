@@ -489,6 +489,17 @@ fn a_case_says_until_when_a_payment_waits() {
 }
 
 #[test]
+fn a_wait_ends_when_its_budget_refills() {
+    let policy = include_str!("../../examples/policies/recipes/wait-beyond-total.toml");
+    let file = cases(&[
+        "amount = '10 ETH'\nexpect = 'signed'",
+        "after = '23h'\namount = '1 ETH'\nexpect = 'signed'\ndelay = '6h'",
+    ]);
+    let (text, _) = run(policy, &file, TEST, 11);
+    assert!(text.contains("+ delay: 1h"), "{text}");
+}
+
+#[test]
 fn time_locks_are_explained() {
     let policy = desk(&format!(
         "match = {{ asset = 'erc20:{TOKEN}' }}\n{}\n\

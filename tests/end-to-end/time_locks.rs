@@ -10,7 +10,7 @@ use std::{
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_demo::{
     local::LocalCluster,
-    transactions::{TRANSFER_GAS, ethereum},
+    transactions::{TRANSFER_GAS, ethereum_at},
 };
 use quorate_policy::time::{format_utc, parse_utc};
 use quorate_testkit::edit::EditText as _;
@@ -108,14 +108,18 @@ impl MovedCluster {
         );
     }
 
-    /// Submits a payment with the default lifetime, and returns its status, which must be waiting.
-    fn submit(&self, nonce: u64) -> Value {
-        let raw = ethereum(1, nonce, TRANSFER_GAS, [0xee; 20], 1_000, Vec::new());
+    /// Submits a payment at this gas price, with the default lifetime.
+    fn submit_at(&self, nonce: u64, gwei: u64, flags: &str) -> Value {
+        let raw = ethereum_at(gwei, 1, nonce, TRANSFER_GAS, [0xee; 20], 1_000, Vec::new());
         fs::write(self.files.layout().root().join("payment.tx"), hex::encode(raw))
             .expect("written");
-        let status = self.run(&format!(
-            "request submit --wallet hot --tx payment.tx --idempotency-key pay-{nonce} {INITIATOR}"
-        ));
+        let key = format!("--idempotency-key pay-{nonce}-{gwei}");
+        self.run(&format!("request submit --wallet hot --tx payment.tx {key} {INITIATOR} {flags}"))
+    }
+
+    /// Submits a payment and returns its status, which must be waiting.
+    fn submit(&self, nonce: u64) -> Value {
+        let status = self.submit_at(nonce, 20, "");
         assert_eq!(status["state"], "announced", "{status}");
         assert_eq!(status["reasons"][0]["code"], "delay", "{status}");
         status
@@ -178,4 +182,24 @@ async fn a_payment_waits_for_its_hours_across_a_change_of_daylight_saving_time()
 
     let payment = cluster.submit(0);
     cluster.assert_signed_from(&payment, sunday_ms + DAY_MS + opening_hour * HOUR_MS);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fee_bump_is_signed_after_the_closing_and_its_receipt_verifies() {
+    let recipe = WORKING_HOURS.edit(r#"initiator = "payroll""#, r#"initiator = "backend""#);
+    let mut cluster = MovedCluster::new(&recipe).await;
+    let (sunday_ms, opening_hour) = next_clock_change();
+    let closing_ms = sunday_ms + DAY_MS + (opening_hour + 8) * HOUR_MS;
+    cluster.restart_at(closing_ms - HOUR_MS);
+    let payment = cluster.submit_at(0, 20, "--wait 60");
+    assert_eq!(payment["state"], "released", "{payment}");
+
+    cluster.restart_at(closing_ms + HOUR_MS);
+    cluster.submit(1);
+    let bump = cluster.submit_at(0, 30, &format!("--replace {} --wait 60", id_of(&payment)));
+    assert_eq!(bump["state"], "released", "{bump}");
+
+    cluster.run(&format!("receipt get {} --out bump.json", id_of(&bump)));
+    let verified = cluster.command("receipt verify bump.json").output().expect("the CLI runs");
+    assert!(verified.status.success(), "{}", printed(&verified));
 }

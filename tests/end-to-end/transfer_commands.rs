@@ -204,6 +204,28 @@ async fn one_approval_covers_exactly_the_rows_of_a_payout_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_approver_of_a_payout_file_is_warned_of_a_new_recipient() {
+    let new = format!("0x{}", "11".repeat(20));
+    let entry = format!(
+        "[[address]]\nlabel = 'new'\nchain = 'ethereum:31337'\nto = '{new}'\nassets = 'native'\n\
+         added = '2026-01-01T00:00:00Z'\nusable_after = '2099-01-01T00:00:00Z'\n"
+    );
+    let pay_anybody = |policy: String| {
+        policy.replace(r#"to = "allowlist", initiator = ["#, r#"to = "any", initiator = ["#)
+            + &entry
+    };
+    let Some(backend) = Backend::start_with(pay_anybody).await else { return };
+    backend.write("pay.csv", &format!("to,amount,reference\n{new},2 ETH,inv-1\n"));
+    backend.run("transfer import pay.csv --wallet eth-hot --yes --wait 0", 5);
+
+    let signer = "--person alice --credential key --signing-key people/alice.key";
+    let approve = format!("approve pay.csv --wallet eth-hot --initiator backend {signer} --yes");
+    let shown = String::from_utf8(backend.output(&approve, 0).stderr).expect("text");
+    let warning = shown.lines().find(|line| line.starts_with("Warning: line 2"));
+    assert!(warning.is_some_and(|line| line.contains("in its cool-off")), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_row_whose_resend_was_paid_is_never_reported_void() {
     let Some(mut backend) = Backend::start().await else { return };
     a_resend_precedes_the_closing(&backend);

@@ -300,7 +300,11 @@ impl<'d> Trial<'d> {
             && needs.not_before_ms > self.ledger.now_ms
         {
             outlasts_expiry = needs.not_before_ms >= needs.expires_ms;
-            self.ledger.now_ms = needs.not_before_ms;
+            self.ledger.now_ms = if lacks_room(&explanation) {
+                self.refill_ms(&request, needs.not_before_ms)
+            } else {
+                needs.not_before_ms
+            };
             explanation = self.evaluate(&request);
         }
 
@@ -344,6 +348,21 @@ impl<'d> Trial<'d> {
             self.charge(&request);
         }
         Ok(outcome)
+    }
+
+    /// Returns when the budgets have room for a request again, or `end_ms` if that is earlier. A
+    /// cluster then signs without the rest of a budget's delay.
+    fn refill_ms(&mut self, request: &Request<'_>, end_ms: u64) -> u64 {
+        let (mut full_ms, mut free_ms) = (self.ledger.now_ms, end_ms);
+        while free_ms.saturating_sub(full_ms) > 1 {
+            self.ledger.now_ms = full_ms.midpoint(free_ms);
+            if lacks_room(&self.evaluate(request)) {
+                full_ms = self.ledger.now_ms;
+            } else {
+                free_ms = self.ledger.now_ms;
+            }
+        }
+        free_ms
     }
 
     fn wait(&mut self, period: Period) {
@@ -535,4 +554,9 @@ impl<'d> Trial<'d> {
 
 fn lacks_approvals(explanation: &Explanation) -> bool {
     matches!(explanation, Explanation::Needs(needs) if !needs.groups.is_empty())
+}
+
+fn lacks_room(explanation: &Explanation) -> bool {
+    let Explanation::Needs(needs) = explanation else { return false };
+    needs.reasons.iter().any(|reason| reason.code == Code::Limit)
 }

@@ -50,6 +50,11 @@ impl LedgerView for IsolatedLedger {
     fn earlier(&self, _: &[ConflictKey], _: u64) -> Option<EarlierRequest> {
         self.0.clone()
     }
+
+    /// Only the nodes know whether they had signed the payment that a fee bump repeats.
+    fn has_signed(&self, _: &[ConflictKey]) -> bool {
+        true
+    }
 }
 
 /// Evaluates the policy at the times at which nodes released their signature shares, with the

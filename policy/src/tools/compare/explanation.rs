@@ -218,7 +218,7 @@ fn explain_budget(budget: &Budget, entry: &Difference) -> ExplainedEntry {
     details.push(match &budget.above {
         None => "a payment that does not fit is denied".to_owned(),
         Some(above) if above.require.is_empty() => format!(
-            "a payment that does not fit waits {} after submission, in which any person can reject it; it needs no approval, and is then not counted",
+            "a payment that does not fit waits {} after submission, in which any person can reject it; this budget asks for no approval, and then does not count it",
             above.delay.in_words()
         ),
         Some(_) => format!(

@@ -426,6 +426,17 @@ fn a_wait_alone_needs_a_bound_on_every_payment() {
 }
 
 #[test]
+fn a_limit_on_the_coin_does_not_bound_the_tokens_in_a_call() {
+    let call =
+        format!("{{ contract = '{}', selector = '0x6a761202', asset = 'native' }}", at(OTHER));
+    let rule = ANYWHERE.edit("{}", &call)
+        + "limits = [{ scope = 'wallet', window = '1d', asset = 'native', max = '5 ETH' }]\n";
+    let policy = text(&(rule + WAIT)).edit("'message'", "'message', 'contract_call'");
+    assert_refused(&policy, "[[budget]]", "rule pay could pay any amount");
+    parse(&(policy + CAP));
+}
+
+#[test]
 fn a_default_lifetime_outlasts_a_delay_that_ends_before_a_weekend() {
     let delayed = "[[rule]]\nid = 'slow'\neffect = 'allow'\nmatch = { to = 'any' }\ndelay = '6h'\n";
     let document = parse(&text(&(office() + delayed)));

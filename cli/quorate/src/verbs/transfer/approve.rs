@@ -51,6 +51,8 @@ const PAGE_SIZE: u32 = 500;
 /// The most pages, from the newest, in which the rows' transfers are sought.
 const MAX_PAGES: usize = 200;
 const NOT_LISTED: &str = "the coordinator lists no transfer for it; check --initiator and --batch, and that `transfer import` has finished";
+/// The phrases by which a summary's headline warns of one payment. Their wording is a fixed format.
+const CAVEATS: [&str; 3] = ["in its cool-off", "unnamed token", "other decimals"];
 
 /// The reasons why rows are left out, by line.
 type LeftOut = BTreeMap<usize, Fail>;
@@ -242,8 +244,13 @@ async fn show_warnings(
     let mut unlisted = Vec::new();
     for Pending { payout, status, summary, .. } in pending {
         let line = payout.line;
-        if summary.headlines().iter().any(|headline| headline.contains("not on the allow-list")) {
-            unlisted.push(line);
+        for headline in summary.headlines() {
+            if headline.contains("not on the allow-list") {
+                unlisted.push(line);
+            }
+            if CAVEATS.iter().any(|caveat| headline.contains(caveat)) {
+                output.must_see(&format!("Warning: line {line}: {}", printable(headline)));
+            }
         }
         for text in decide::gate_demands(&status.reasons) {
             output.must_see(&format!("Warning: line {line}: the coordinator reports that {text}"));

@@ -45,6 +45,10 @@ fn contains<T: Ord>(wide: Option<&BTreeSet<T>>, narrow: Option<&BTreeSet<T>>) ->
 
 /// Returns whether a rule has a rolling limit on the amount of each asset that it may pay.
 fn has_rolling_limits(rule: &Rule, budget: &Budget, parts: &Parts) -> bool {
+    if may_hide_payments(rule) {
+        return false;
+    }
+
     // A limit for each recipient bounds no total.
     let bounds_total =
         |limit: &&Limit| matches!(limit.scope, Scope::Wallet | Scope::Asset) && limit.max.is_some();
@@ -64,4 +68,13 @@ fn has_rolling_limits(rule: &Rule, budget: &Budget, parts: &Parts) -> bool {
             && rule.matches.kinds.as_ref().is_none_or(|all| all.contains(kind))
     });
     !pays_tokens && limited.contains(&Asset::Native)
+}
+
+/// Returns whether a rule allows a call or a message that can move tokens although it matches as a
+/// use of the coin, as a Safe's `execTransaction` does. No limit of the rule counts those tokens.
+fn may_hide_payments(rule: &Rule) -> bool {
+    let matches = &rule.matches;
+    let is_undescribed_call = matches.contracts.is_specified() && rule.target.transfers.is_empty();
+    let matches_coin = matches.assets.as_ref().is_none_or(|all| all.contains(&Asset::Native));
+    (matches.types.is_some() || is_undescribed_call) && matches_coin
 }
