@@ -62,7 +62,7 @@ pub(super) fn decide<'a>(
     for (index, (claim, transfer)) in attempt.claims.iter().zip(&transfers).enumerate() {
         match request.payment(index, transfer) {
             Ok(payment) => {
-                findings.check_transfer(evaluation, &claim.transfer, transfer, &payment, &request)
+                findings.check_transfer(evaluation, &claim.transfer, transfer, &payment, &request);
             }
             Err(reason) => findings.denials.push(reason),
         }
