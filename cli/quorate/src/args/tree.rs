@@ -71,7 +71,6 @@ pub(crate) struct CommandLine {
 }
 
 #[derive(Debug, Subcommand)]
-#[expect(clippy::large_enum_variant, reason = "a process parses one command")]
 pub(crate) enum Command {
     /// Run a local cluster and demonstrate what it signs and refuses
     #[command(
