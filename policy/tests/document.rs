@@ -128,8 +128,8 @@ fn any_unknown_key_anywhere_refuses_the_document() {
             let (kind, mut known) = known_by_the_reader(&error.problems[0]);
             // Only optional families have it, and the example parses in every build.
             known.remove("fee_allowance");
-            // They need schema 3, and the example has schema 1.
-            for key in ["budget", "delay_from", "max_change_index", "or", "prices"] {
+            // They need a later schema than the example's.
+            for key in ["budget", "delay_from", "hours", "max_change_index", "or", "prices"] {
                 known.remove(key);
             }
             // Only earlier schemas have it in a rule.

@@ -411,6 +411,19 @@ fn a_call_is_decoded_by_its_rule() {
     assert!(!warns(&policy));
     assert!(warns(&open));
     assert!(!warns(&open.edit("to = 'to'", "to = '@contract'")));
+
+    let (text, _) = run(&policy.edit(PAYEE, "@caller"), "", EXPLAIN, 0);
+    assert!(text.contains("fields allows no address for to"), "{text}");
+}
+
+#[test]
+fn the_sentence_of_a_deny_rule_has_its_threshold() {
+    let policy = desk(&format!(
+        "match = {{}}\n[[rule]]\nid = 'large'\neffect = 'deny'\n\
+         match = {{ asset = 'erc20:{TOKEN}', amount_over = '5 USDC' }}"
+    ));
+    let (text, _) = run(&policy, "", EXPLAIN, 0);
+    assert!(text.contains("to any address, if the amount is over 5 USDC"), "{text}");
 }
 
 #[test]
@@ -441,6 +454,7 @@ fn a_mistaken_operation_is_an_error() {
         ("allowance = '1 USDC'\npermit = '1 USDC'", "a case is one request"),
         ("allowance = '1 USDC'\namount = '1 USDC'", "amount unknown key"),
         ("raw = '0xe'", "two hex digits"),
+        ("typed_data = 'permit.json'", "not a JSON object"),
         ("message = 'hello'\npublic_key = '02'", "needs a public key"),
         ("amount = '1 ETH'\ngate = 'refuse'", "no risk gate screens wallet hot"),
         ("amount = '1 ETH'\nafter = '1h'\nat = '2027-02-01T00:00:00Z'", "a case has one time"),
@@ -496,7 +510,8 @@ fn a_wait_ends_when_its_budget_refills() {
         "after = '23h'\namount = '1 ETH'\nexpect = 'signed'\ndelay = '6h'",
     ]);
     let (text, _) = run(policy, &file, TEST, 11);
-    assert!(text.contains("+ delay: 1h"), "{text}");
+    // The window ends an hour later, and slides in steps of a sixtieth.
+    assert!(text.contains("+ delay: 84m"), "{text}");
 }
 
 #[test]

@@ -199,7 +199,9 @@ async fn a_fee_bump_is_signed_after_the_closing_and_its_receipt_verifies() {
     let bump = cluster.submit_at(0, 30, &format!("--replace {} --wait 60", id_of(&payment)));
     assert_eq!(bump["state"], "released", "{bump}");
 
-    cluster.run(&format!("receipt get {} --out bump.json", id_of(&bump)));
-    let verified = cluster.command("receipt verify bump.json").output().expect("the CLI runs");
-    assert!(verified.status.success(), "{}", printed(&verified));
+    let get = format!("receipt get {} --out bump.json", id_of(&bump));
+    for line in [&get, "receipt verify bump.json"] {
+        let output = cluster.command(line).output().expect("the CLI runs");
+        assert!(output.status.success(), "{}", printed(&output));
+    }
 }

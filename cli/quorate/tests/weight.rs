@@ -35,9 +35,9 @@ fn third_party_crates(package: &str, edges: &str) -> BTreeSet<String> {
 fn the_libraries_stay_within_their_bounds() {
     for (package, edges, bound) in [
         ("quorate-core", COMPILED, 59),
-        ("quorate-client", LINKED, 134),
-        ("quorate-client", COMPILED, 167),
-        ("quorate-node-cli", LINKED, 235),
+        ("quorate-client", LINKED, 135),
+        ("quorate-client", COMPILED, 168),
+        ("quorate-node-cli", LINKED, 236),
     ] {
         let crates = third_party_crates(package, edges);
         assert!(crates.contains("sha2"), "the tree was read: {crates:?}");

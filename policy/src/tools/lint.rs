@@ -167,7 +167,7 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
             });
         };
 
-        if let Some(why) = never_matches(document, rule) {
+        if let Some(why) = never_matches(document, rule).or_else(|| calls::never_matches(rule)) {
             report(Lint::RuleNeverMatches, why);
         }
         if rule.effect == Effect::Allow {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use quorate_policy::chain::families;
 
 /// The files that may name a family, each with its reason.
-const EXCEPTIONS: [(&str, &str); 8] = [
+const EXCEPTIONS: [(&str, &str); 9] = [
     ("chain.rs", "re-exports the types of addresses"),
     ("governance/records/restrictions.rs", "bounds the Solana addresses of block lists"),
     ("lib.rs", "re-exports the families' modules"),
@@ -15,6 +15,7 @@ const EXCEPTIONS: [(&str, &str); 8] = [
     ("rules/statement/order.rs", "the signed blockhash statement uses Solana's notation"),
     ("tools/lint.rs", "warns of waits that a Solana blockhash does not survive"),
     ("tools/spending.rs", "refuses what only a policy could make safe, for the wallet server"),
+    ("tools/trial/operation.rs", "builds the allowances, permits and calls that a case describes"),
 ];
 
 fn sources(folder: &Path, found: &mut Vec<PathBuf>) {

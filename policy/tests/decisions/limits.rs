@@ -34,7 +34,7 @@ fn a_transaction_limit_counts_the_fee() {
     assert_eq!(
         sentences(&verdict),
         [
-            "a transaction may move 1 SOL; this asks 1.000000001 SOL, the highest possible fee included (rule hot); ask for at most 1 SOL"
+            "a transaction may move 1 SOL; this asks 1.000000001 SOL, the highest possible fee included (rule hot); ask for at most 1 SOL, fee included"
         ]
     );
 }

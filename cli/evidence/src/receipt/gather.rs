@@ -301,7 +301,9 @@ impl Receipt {
             }
         }
 
-        if !approvals.iter().any(|approval| approval.is_carried_over) {
+        // Outside a rule's hours, only the replaced request shows that this one is a fee bump.
+        let has_hours = context.document.rules().iter().any(|rule| rule.hours.is_some());
+        if !has_hours && !approvals.iter().any(|approval| approval.is_carried_over) {
             self.replaced = None;
         }
         approvals

@@ -162,7 +162,7 @@ fn check_transaction(limit: &Limit, request: &Request<'_>) -> Option<Reason> {
         let message = format!(
             "a transaction may move {max}; this asks {asked}, the highest possible fee included"
         );
-        Reason::new(Code::Limit, message).remedy(format!("ask for at most {max}"))
+        Reason::new(Code::Limit, message).remedy(format!("ask for at most {max}, fee included"))
     })
 }
 

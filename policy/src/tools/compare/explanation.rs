@@ -99,11 +99,15 @@ fn explain_rule(document: &Document, rule: &Rule, entry: &Difference) -> Explain
 
     let mut covered = RULE_KEYS.to_vec();
     let text = if is_about_payments(rule) {
-        covered.extend(["match.asset", "match.to"]);
+        covered.extend(["match.amount_over", "match.asset", "match.to"]);
         let recipients = recipients(&rule.matches.to, entry, "match.to");
         let verb = payment_verb(document, rule);
+        let over = match values(entry, "match.amount_over").first() {
+            Some(amount) => format!(", if the amount is over {amount}"),
+            None => String::new(),
+        };
         format!(
-            "{subject} {verb} {} from {} to {recipients}",
+            "{subject} {verb} {} from {} to {recipients}{over}",
             assets(document, rule),
             wallets(entry)
         )

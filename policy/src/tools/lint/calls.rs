@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use super::Lint;
 use crate::chains::calls::definition::{AssetSource, RecipientSource, TransferTemplate};
 use crate::chains::calls::embedded::{CallArguments, account_function};
+use crate::chains::calls::signature::AbiType;
+use crate::chains::pasted::parse_bare;
 use crate::chains::types::{Address, Asset, Chain, Kind};
 use crate::chains::{family_of_address, token_at};
 use crate::rules::document::{Allowed, Document, Rule};
@@ -56,6 +58,17 @@ pub(super) fn check(document: &Document, rule: &Rule, report: &mut impl FnMut(Li
             "calls of {function} are decoded, but naming their selector allows whatever they transfer; use a rule without contract to restrict recipients and assets"
         ));
     }
+}
+
+/// Explains why no call matches a rule, if it allows only other texts for an address argument.
+pub(super) fn never_matches(rule: &Rule) -> Option<String> {
+    let signature = rule.target.signature.as_ref()?;
+    let is_address = |text: &String| parse_bare(text).is_ok();
+    let (path, _) = rule.matches.fields.iter().find(|(path, allowed)| {
+        matches!(signature.resolve(path), Some((AbiType::Address, _)))
+            && matches!(allowed, Allowed::OneOf(all) if !all.iter().any(is_address))
+    })?;
+    Some(format!("fields allows no address for {path}; write the address in full"))
 }
 
 /// Names the function or argument of a rule that may hold an embedded call and is not decoded.

@@ -72,6 +72,9 @@ pub enum OperationError {
     /// The wallet is not on an EVM chain.
     #[error("allowances, permits and calls are not built on {0}; give a raw transaction")]
     NotEvm(Chain),
+    /// Typed data would be read as a transaction.
+    #[error("typed data is not a JSON object; give the JSON itself, and not a file's name")]
+    NotJson,
     /// An allowance is of the native coin.
     #[error("only ERC-20 tokens have allowances and permits; name a token of the policy")]
     NotToken,
@@ -99,6 +102,9 @@ impl Builder<'_> {
         match (operation, self.wallet.chain) {
             (Operation::Raw(text), _) => from_hex(text),
             (Operation::Message(text), chain) => Ok(message::from_text(chain.family(), text)),
+            (Operation::TypedData(json), _) if !json.trim().starts_with('{') => {
+                Err(OperationError::NotJson)
+            }
             (Operation::TypedData(json), _) => Ok(json.trim().replace(CALLER, &self.caller).into()),
             (Operation::Permit(amount), Chain::Ethereum(chain_id)) => self.permit(chain_id, amount),
             (Operation::Allowance(amount), Chain::Ethereum(chain_id)) => {

@@ -227,6 +227,7 @@ fn a_delay_from_approval_that_ends_after_the_closing_is_no_denial() {
     assert_eq!(not_before(&party.decide(&request, &approval)), OPENING);
 
     party.now_ms = CLOSING - HOUR;
+    let approval = [party.vote(&request, "dave", Decision::Approve)];
     party.first_seen.insert(time_key(&approval[0]), party.now_ms);
     assert_eq!(needs(&party.decide(&request, &approval)), [Code::Delay, Code::Delay]);
 }
