@@ -71,9 +71,9 @@ async fn nodes_sign_only_within_the_hours() {
 #[tokio::test]
 async fn a_second_round_of_ecdsa_is_refused_ten_seconds_after_the_closing() {
     let (cluster, policy) = cluster_with("eth", "ecdsa", &[RULES, HOURS]).await;
+    advance_to(&cluster, CLOSING - SECOND);
     let entry = cluster.filled(&SIGNERS, 1).await.remove(0);
 
-    advance_to(&cluster, CLOSING - SECOND);
     let payment = cluster.withdrawal(1, FINNEY);
     let approval = cluster.approve_ecdsa(&payment, &policy);
     let call = cluster.open_call(&SIGNERS, &payment, &approval, &entry);
@@ -88,19 +88,20 @@ async fn a_second_round_of_ecdsa_is_refused_ten_seconds_after_the_closing() {
 #[tokio::test]
 async fn only_a_node_that_has_signed_a_payment_bumps_it_outside_the_hours() {
     let (cluster, policy) = cluster_with("eth", "ecdsa", &[RULES, HOURS]).await;
-    let entries = cluster.filled(&SIGNERS, 2).await;
     let call = |signed: &SignedIntent, entry: &[u8]| {
         cluster.open_call(&SIGNERS, signed, &cluster.approve_ecdsa(signed, &policy), entry)
     };
 
     advance_to(&cluster, OPENING);
     let payment = cluster.withdrawal(1, FINNEY);
-    cluster.open_entry(0, &call(&payment, &entries[0])).await.unwrap();
+    let entry = cluster.filled(&SIGNERS, 1).await.remove(0);
+    cluster.open_entry(0, &call(&payment, &entry)).await.unwrap();
 
     advance_to(&cluster, CLOSING + HOUR);
+    let entry = cluster.filled(&SIGNERS, 1).await.remove(0);
     let replacing = |signed: &SignedIntent| v1::EcdsaOpen {
         replaced: payment.encode().into(),
-        ..call(signed, &entries[1])
+        ..call(signed, &entry)
     };
     let bump = replacing(&bump_of(&payment));
     let larger = replacing(&bump_of(&cluster.withdrawal(1, 2 * FINNEY)));
