@@ -97,14 +97,15 @@ async fn only_a_node_that_has_signed_a_payment_bumps_it_outside_the_hours() {
     let entry = cluster.filled(&SIGNERS, 1).await.remove(0);
     cluster.open_entry(0, &call(&payment, &entry)).await.unwrap();
 
+    // A refused call uses up its entry too.
     advance_to(&cluster, CLOSING + HOUR);
-    let entry = cluster.filled(&SIGNERS, 1).await.remove(0);
-    let replacing = |signed: &SignedIntent| v1::EcdsaOpen {
+    let entries = cluster.filled(&SIGNERS, 2).await;
+    let replacing = |signed: &SignedIntent, entry: &[u8]| v1::EcdsaOpen {
         replaced: payment.encode().into(),
-        ..call(signed, &entry)
+        ..call(signed, entry)
     };
-    let bump = replacing(&bump_of(&payment));
-    let larger = replacing(&bump_of(&cluster.withdrawal(1, 2 * FINNEY)));
+    let bump = replacing(&bump_of(&payment), &entries[0]);
+    let larger = replacing(&bump_of(&cluster.withdrawal(1, 2 * FINNEY)), &entries[1]);
     for (node, refused) in [(1, &bump), (0, &larger)] {
         let refusal = reasons(cluster.open_entry(node, refused).await);
         assert!(refusal.contains("only in these hours"), "{refusal}");
