@@ -1,4 +1,4 @@
-//! Validates a submitted intent before anything is stored. [`evaluation`] then applies the policy.
+//! Validates a submitted intent before anything is stored. `evaluation` then applies the policy.
 
 use std::{fmt, sync::Arc};
 

@@ -128,6 +128,8 @@ async fn an_export_requires_all_consents() {
     // One approver is not enough for the policy, even with the operators' consent.
     let refused = cluster.give(0, &order, &BOTH[..1]).await;
     assert_eq!(code(refused), FailureCode::NotAuthorised);
+    // Signing waits for the confirmations that each node needs from the others after its start.
+    cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
     // A frozen node exports nothing.
     cluster.keep_apart();
     let stop = cluster.freeze("erin", 5);

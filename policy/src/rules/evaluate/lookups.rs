@@ -1,8 +1,7 @@
 //! Says which addresses the evaluation of a transfer looks up in address lists and block lists.
 //!
 //! An entry for any other address cannot change the verdict, so the coordinator need not evaluate
-//! the transfer again for it. This file must follow [`lists`](super::lists) and
-//! [`blocked`](super::blocked).
+//! the transfer again for it. This file must follow `lists.rs` and `blocked.rs`.
 
 use super::mentions::Scanner;
 use crate::chains::transaction::{Transaction, Transfer};
