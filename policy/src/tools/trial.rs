@@ -353,7 +353,9 @@ impl<'d> Trial<'d> {
     /// Returns when the budgets have room for a request again, or `end_ms` if that is earlier. A
     /// cluster then signs without the rest of a budget's delay.
     fn refill_ms(&mut self, request: &Request<'_>, end_ms: u64) -> u64 {
-        let (mut full_ms, mut free_ms) = (self.ledger.now_ms, end_ms);
+        // A binary search: nothing else is spent meanwhile, so the room only grows.
+        let mut full_ms = self.ledger.now_ms;
+        let mut free_ms = end_ms;
         while free_ms.saturating_sub(full_ms) > 1 {
             self.ledger.now_ms = full_ms.midpoint(free_ms);
             if lacks_room(&self.evaluate(request)) {
