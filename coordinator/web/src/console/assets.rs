@@ -10,15 +10,18 @@ use sha2::{Digest as _, Sha256};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-const FILES: [(&str, &str, &str); 10] = [
+const FILES: [(&str, &str, &str); 13] = [
     ("addresses.js", SCRIPT, include_str!("assets/addresses.js")),
+    ("batch.js", SCRIPT, include_str!("assets/batch.js")),
     ("console.css", "text/css; charset=utf-8", include_str!("assets/console.css")),
     ("console.js", SCRIPT, include_str!("assets/console.js")),
+    ("edits.js", SCRIPT, include_str!("assets/edits.js")),
     ("encoding.js", SCRIPT, include_str!("assets/encoding.js")),
     ("icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
     ("live.js", SCRIPT, include_str!("assets/live.js")),
     ("page.js", SCRIPT, include_str!("assets/page.js")),
     ("passkey.js", SCRIPT, include_str!("assets/passkey.js")),
+    ("proposals.js", SCRIPT, include_str!("assets/proposals.js")),
     ("retry.js", SCRIPT, include_str!("assets/retry.js")),
     ("transfer.js", SCRIPT, include_str!("assets/transfer.js")),
 ];

@@ -1,4 +1,7 @@
-//! The console's translations. A language is one file in `text/` and one line here.
+//! The console's translations. A language is one folder in `text/` and one entry here.
+//!
+//! Each file holds the sentences of related pages, and a table may continue in another file.
+//! `{0}` and `{1}` are placeholders. `key.1` replaces `key` when the number is 1.
 
 use std::{cmp::Reverse, collections::BTreeMap, fmt::Display, sync::LazyLock};
 
@@ -9,14 +12,26 @@ mod tests;
 
 const ENGLISH: &str = "en";
 
-const LANGUAGES: [(&str, &str); 2] =
-    [(ENGLISH, include_str!("text/en.toml")), ("zh-Hans", include_str!("text/zh-Hans.toml"))];
+macro_rules! language {
+    ($tag:literal) => {
+        language!($tag: changes common edits payments people proposals request sending status)
+    };
+    ($tag:literal: $($file:ident)+) => {
+        ($tag, &[$(include_str!(concat!("text/", $tag, "/", stringify!($file), ".toml"))),+])
+    };
+}
+
+const LANGUAGES: [(&str, &[&str]); 2] = [language!("en"), language!("zh-Hans")];
 
 /// Translated strings, by `table.key`.
 type Sentences = BTreeMap<String, String>;
 
 static ALL: LazyLock<BTreeMap<&str, Sentences>> =
-    LazyLock::new(|| LANGUAGES.map(|(tag, file)| (tag, read(file))).into());
+    LazyLock::new(|| LANGUAGES.map(|(tag, files)| (tag, read_all(files))).into());
+
+fn read_all(files: &[&str]) -> Sentences {
+    files.iter().flat_map(|file| read(file)).collect()
+}
 
 fn read(file: &str) -> Sentences {
     let mut sentences = Sentences::new();

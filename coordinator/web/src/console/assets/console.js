@@ -1,8 +1,11 @@
 // The actions of buttons and forms. Each names its action in `data-do`.
 import * as addresses from "./addresses.js";
+import * as batch from "./batch.js";
+import * as edits from "./edits.js";
 import { follow, localizeTimes, pause, refresh } from "./live.js";
-import { Refusal, dialog, element, notify, post, say } from "./page.js";
-import { create, sign, signBatch, signIn } from "./passkey.js";
+import { Refusal, dialog, element, notify, post, postAndGo, restoreNotice, say } from "./page.js";
+import { create, sign, signIn } from "./passkey.js";
+import * as proposals from "./proposals.js";
 import { requestRetry } from "./retry.js";
 import { reviewTransfer, sendTransfer, showUnits } from "./transfer.js";
 
@@ -10,9 +13,6 @@ const YEAR_S = 365 * 24 * 3600;
 
 /** @param {string} id */
 const input = (id) => /** @type {HTMLInputElement} */ (element(id));
-
-/** @param {string} path @param {object} body */
-const postAndGo = async (path, body) => location.assign((await post(path, body)).location ?? "/");
 
 /** @param {string} id */
 function showStep(id) {
@@ -30,6 +30,9 @@ async function awaitEnrolment(key) {
 /** @type {Record<string, (data: DOMStringMap) => unknown>} */
 const DEEDS = {
   ...addresses,
+  ...batch,
+  ...edits,
+  ...proposals,
   async sign({ action = "", subject = "" }) {
     const { message } = await sign(action, subject);
     notify(message);
@@ -39,17 +42,6 @@ const DEEDS = {
     dialog("rejection").close();
     notify((await sign("reject", subject, input("reason").value.trim().normalize())).message);
     await refresh();
-  },
-  async approveAll() {
-    const requests = Array.from(document.querySelectorAll("[data-request]"), (part) => part.getAttribute("data-request") ?? "");
-    const { message, failures } = await signBatch(requests);
-    notify(failures ? new Refusal("script.approved_partly", failures) : message);
-    await refresh();
-  },
-  selectAll() {
-    const boxes = [.../** @type {HTMLFormElement} */ (element("batch")).elements].filter((box) => box instanceof HTMLInputElement);
-    const checked = !boxes.every((box) => box.checked);
-    for (const box of boxes) box.checked = checked;
   },
   reviewTransfer,
   sendTransfer,
@@ -82,23 +74,10 @@ const DEEDS = {
     element("link").textContent = (await post("invitations", { person })).link ?? "";
     dialog("invitation").showModal();
   },
-  async propose() {
-    const bytes = await input("file").files?.[0]?.arrayBuffer();
-    let text;
-    try {
-      // This also drops a byte order mark, which no policy may have.
-      text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-    } catch {
-      throw new Refusal("script.not_text");
-    }
-    await postAndGo("proposals", { document: text });
-  },
   async revoke({ wallet, allowance }) {
     notify((await post("allowances/revoke", { wallet, allowance })).message);
     await refresh();
   },
-  withdraw: () => postAndGo("withdrawals", {}),
-  discard: ({ subject }) => postAndGo(`proposals/${subject}/discard`, {}),
   async copy({ from = "" }) {
     await navigator.clipboard.writeText(element(from).textContent ?? "");
     notify(say("script.copied"));
@@ -138,6 +117,7 @@ async function act(event, selector) {
 
 document.addEventListener("click", (event) => act(event, "button[data-do]"));
 document.addEventListener("submit", (event) => act(event, "form[data-do]"));
+restoreNotice();
 localizeTimes(document);
 if (document.getElementById("source")) {
   element("source").addEventListener("change", showUnits);

@@ -1,5 +1,5 @@
 // Refreshes the parts marked `data-live`, preserving focus, selection and expanded sections.
-import { element, say } from "./page.js";
+import { element, go, say } from "./page.js";
 
 const PAUSE_MS = 2000;
 const PATIENCE_MS = 15000;
@@ -74,7 +74,7 @@ async function load() {
     headers: { "If-None-Match": etag, "X-Background": "1" },
     signal: AbortSignal.timeout(PATIENCE_MS),
   });
-  if (response.redirected) return location.replace(response.url);
+  if (response.redirected) return go(response.url, { replace: true });
   if (response.status === 304) return;
   if (!response.ok) throw new Error(response.statusText);
   return { tag: response.headers.get("ETag") ?? "", page: new DOMParser().parseFromString(await response.text(), "text/html") };

@@ -9,18 +9,24 @@ use quorate_policy::{
 use super::*;
 
 /// Returns every key with its placeholders, leaving out the special forms for single numbers.
-fn shape(file: &str) -> BTreeSet<(String, Vec<usize>)> {
-    DeTable::parse(file).unwrap();
+fn shape(files: &[&str]) -> BTreeSet<(String, Vec<usize>)> {
+    let mut keys = BTreeSet::new();
+    for file in files {
+        DeTable::parse(file).unwrap();
+        for key in read(file).into_keys() {
+            assert!(keys.insert(key.clone()), "{key} is in two files");
+        }
+    }
     let blanks = |text: &str| (0..10).filter(|n| text.contains(&format!("{{{n}}}"))).collect();
-    let all = read(file).into_iter().filter(|(key, _)| !key.ends_with(char::is_numeric));
+    let all = read_all(files).into_iter().filter(|(key, _)| !key.ends_with(char::is_numeric));
     all.map(|(key, text)| (key, blanks(&text))).collect()
 }
 
 #[test]
 fn every_language_has_every_key() {
     let english = shape(LANGUAGES[0].1);
-    for (tag, file) in LANGUAGES {
-        let own = shape(file);
+    for (tag, files) in LANGUAGES {
+        let own = shape(files);
         let odd: Vec<_> = own.symmetric_difference(&english).collect();
         assert!(odd.is_empty(), "{tag}: {odd:?}");
     }
@@ -29,9 +35,16 @@ fn every_language_has_every_key() {
 #[test]
 fn every_used_key_exists_and_none_is_unused() {
     let mut source = String::new();
-    for folder in ["templates", "src/console", "src/console/assets", "src/console/pages"] {
-        for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap() {
-            source.extend(fs::read_to_string(entry.unwrap().path()));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut folders = vec![root.join("templates"), root.join("src/console")];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_file() {
+                source.push_str(&fs::read_to_string(path).unwrap());
+            } else if !path.ends_with("text") {
+                folders.push(path);
+            }
         }
     }
     let english: BTreeSet<String> = shape(LANGUAGES[0].1).into_iter().map(|it| it.0).collect();

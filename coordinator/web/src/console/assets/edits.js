@@ -1,0 +1,2 @@
+// The actions of the forms that change the policy.
+export {};
