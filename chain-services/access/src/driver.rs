@@ -173,6 +173,8 @@ pub struct Job {
     pub expires_ms: u64,
     /// The highest fee of one attempt.
     pub fee_cap: Amount,
+    /// The name and the decimals of its asset, if the policy has them. They are only for messages.
+    pub unit: Option<(String, u8)>,
     /// Whether the core accepts a new attempt now: the policy allows one, none is being signed, and
     /// the pause after a refusal has passed.
     pub may_attempt: bool,

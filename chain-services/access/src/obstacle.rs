@@ -1,6 +1,10 @@
 //! The reason that a driver cannot build an attempt.
 
-use quorate_policy::{amount::Amount, chain::Asset};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain, implementation},
+    document::units::format::in_unit,
+};
 
 use crate::{
     driver::{Blocked, Job, Plan, Problem},
@@ -24,6 +28,17 @@ impl Obstacle {
         let detail =
             format!("it waits for transfer {id}; follow that one's next step, or cancel it");
         Self::new(Problem::BehindRelearnt, detail)
+    }
+
+    /// Returns the obstacle of a job whose sender has only this much of its asset left.
+    pub(crate) fn no_funds(job: &Job, left: Amount) -> Self {
+        let unit = job.unit.as_ref().map(|(name, decimals)| (name.as_str(), *decimals));
+        let left = in_unit(unit, job.payment.asset, left);
+        let needed = in_unit(unit, job.payment.asset, job.payment.amount);
+        Self::new(
+            Problem::NoFunds,
+            format!("the sender has {left} left and needs {needed}; fund it"),
+        )
     }
 
     pub(crate) fn new(problem: Problem, detail: impl Into<String>) -> Self {
@@ -59,6 +74,31 @@ impl From<RpcError> for Obstacle {
     fn from(error: RpcError) -> Self {
         let problem = Problem::of_rpc_error(&error);
         Self::new(problem, format!("check the relayer's RPC endpoints: {error}"))
+    }
+}
+
+/// The symbol and the decimals of a chain's coin, for the amounts in details.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CoinUnit {
+    symbol: &'static str,
+    decimals: u8,
+}
+
+impl CoinUnit {
+    pub(crate) const BTC: Self = Self { symbol: "BTC", decimals: 8 };
+    pub(crate) const SOL: Self = Self { symbol: "SOL", decimals: 9 };
+    pub(crate) const TRX: Self = Self { symbol: "TRX", decimals: 6 };
+
+    pub(crate) fn of_evm(chain: Chain) -> Self {
+        Self { symbol: implementation(chain.family()).coin_symbol(chain), decimals: 18 }
+    }
+
+    pub(crate) fn format(self, amount: Amount) -> String {
+        in_unit(Some((self.symbol, self.decimals)), Asset::Native, amount)
+    }
+
+    pub(crate) fn format_u64(self, amount: u64) -> String {
+        self.format(Amount::from_u64(amount))
     }
 }
 

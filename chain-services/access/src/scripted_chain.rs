@@ -119,6 +119,7 @@ pub fn job(asset: Asset, recipient: Address, age_ms: u64) -> Job {
         created_ms,
         expires_ms,
         fee_cap: Amount::from_u64(100_000),
+        unit: None,
         may_attempt: true,
         is_abandoned: false,
         is_stopped: false,

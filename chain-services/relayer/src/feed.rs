@@ -12,7 +12,7 @@ use quorate_chain_common::cluster::{Cluster, RETRY_PAUSE};
 use quorate_client::Error;
 use quorate_policy::{
     amount::Amount,
-    document::Document,
+    document::{Document, units::format::network_unit},
     evaluate::Code,
     id::WalletId,
     intent::SignedIntent,
@@ -50,6 +50,8 @@ pub(crate) struct TransferUpdate {
     pub(crate) transfer: SignedIntent,
     pub(crate) payment: Arc<TransferIntent>,
     pub(crate) fee_cap: Amount,
+    /// The name and the decimals of its asset.
+    pub(crate) unit: Option<(String, u8)>,
     /// `None` for a state that this build does not know.
     pub(crate) state: Option<TransferState>,
     pub(crate) may_attempt: bool,
@@ -107,6 +109,8 @@ impl TransferUpdate {
             attempts: attempts.collect(),
             round_ends: round_ends.collect::<Option<_>>()?,
             fee_cap: fee_cap(wallet, &payment).min(wallet.max_fee),
+            unit: network_unit(policy, wallet.chain, payment.asset)
+                .map(|(name, decimals)| (name.to_owned(), decimals)),
             payment: Arc::new(payment),
             state: TransferState::parse(&status.state),
             may_attempt: status.may_attempt && authenticate(policy, &transfer),

@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     driver::{AttemptRecord, AttemptState, Digest, Job, Plan, Problem, Progress, Workload},
-    obstacle::{Obstacle, saturating_u64},
+    obstacle::{CoinUnit, Obstacle, saturating_u64},
     rpc::RpcError,
     time::{MonotonicTime, to_ms},
 };
@@ -397,7 +397,7 @@ impl BitcoinDriver {
         let mut add_cause = |coins: Vec<&Coin>, cause: &str| {
             let value = total(coins);
             if value > 0 {
-                causes.push(format!("{value} satoshi {cause}"));
+                causes.push(format!("{} {cause}", CoinUnit::BTC.format_u64(value)));
             }
         };
         let depth = self.coin_depth();

@@ -8,7 +8,10 @@ use bdk_coin_select::{
 use quorate_policy::bitcoin::MAX_RATE;
 
 use super::coins::{Coin, total};
-use crate::{driver::Problem, obstacle::Obstacle};
+use crate::{
+    driver::Problem,
+    obstacle::{CoinUnit, Obstacle},
+};
 
 /// The most inputs of one attempt. Each takes a threshold signature.
 pub(super) const MAX_INPUTS: usize = 200;
@@ -76,8 +79,10 @@ impl Spending<'_> {
         let balance = required.saturating_add(total(self.available));
         // The upper bound keeps the library's arithmetic from overflowing.
         if amount > balance || balance > Amount::MAX_MONEY.to_sat() {
+            let balance = CoinUnit::BTC.format_u64(balance);
+            let amount = CoinUnit::BTC.format_u64(amount);
             let detail = format!(
-                "the sender has {balance} satoshi in spendable, confirmed coins, and needs {amount} and the fee; fund it"
+                "the sender has {balance} in spendable, confirmed coins, and needs {amount} and the fee; fund it"
             );
             return Err(Obstacle::new(Problem::NoFunds, detail));
         }
@@ -142,9 +147,9 @@ impl Spending<'_> {
             );
             return Obstacle::new(Problem::NoFunds, detail);
         }
-        let rest = balance.saturating_sub(amount);
+        let rest = CoinUnit::BTC.format_u64(balance.saturating_sub(amount));
         let detail = format!(
-            "the sender has only {rest} satoshi left for the fee, at {} per virtual byte; fund it",
+            "the sender has only {rest} left for the fee, at {} satoshi per virtual byte; fund it",
             self.rate.div_ceil(1_000)
         );
         Obstacle::new(Problem::NoGas, detail)
@@ -175,14 +180,17 @@ impl Spending<'_> {
                 Ok(selection)
             }
             (Some(_), _) => {
+                let cap = CoinUnit::BTC.format_u64(cap);
                 let detail = format!(
-                    "a replacement needs a fee above the cap of {cap} satoshi; the sent transaction can still confirm, so wait"
+                    "a replacement needs a fee above the cap of {cap}; the sent transaction can still confirm, so wait"
                 );
                 Err(Obstacle::new(Problem::FeeAboveCap, detail))
             }
             (None, _) => {
+                let fee = CoinUnit::BTC.format_u64(fee);
+                let cap = CoinUnit::BTC.format_u64(cap);
                 let detail = format!(
-                    "the fee of {fee} satoshi is above the cap of {cap}; the relayer continues when fees fall"
+                    "the fee of {fee} is above the cap of {cap}; the relayer continues when fees fall"
                 );
                 Err(Obstacle::new(Problem::FeeAboveCap, detail))
             }

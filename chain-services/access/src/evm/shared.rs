@@ -76,7 +76,7 @@ struct Cache {
 #[derive(Debug)]
 pub(super) struct SharedChain {
     pub(super) tracker: Arc<ChainTracker>,
-    chain: Chain,
+    pub(super) chain: Chain,
     cache: Arc<Cache>,
     reader: ChainReader,
     poll_interval: Duration,

@@ -3,7 +3,11 @@
 use quorate_policy::solana::LAMPORTS_PER_SIGNATURE;
 
 use super::message::{fee, max_unit_price};
-use crate::{driver::Problem, obstacle::Obstacle, rpc::reached_by};
+use crate::{
+    driver::Problem,
+    obstacle::{CoinUnit, Obstacle},
+    rpc::reached_by,
+};
 
 /// The lowest price that Helius recommends (helius-labs/atlas-priority-fee-estimator,
 /// `src/rpc_server.rs`).
@@ -58,9 +62,9 @@ impl MarketPrice {
         } else {
             "the relayer continues when fees fall"
         };
-        let fee = fee(unit_limit, self.required);
-        let detail =
-            format!("the fee of {fee} lamports is above the cap of {fee_cap}; {next_step}");
+        let fee = CoinUnit::SOL.format_u64(fee(unit_limit, self.required));
+        let fee_cap = CoinUnit::SOL.format_u64(fee_cap);
+        let detail = format!("the fee of {fee} is above the cap of {fee_cap}; {next_step}");
         Err(Obstacle::new(Problem::FeeAboveCap, detail))
     }
 }

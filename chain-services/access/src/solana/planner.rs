@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     driver::{Draft, Job, Plan, Problem, Progress, Workload},
-    obstacle::{Obstacle, saturating_u64},
+    obstacle::{CoinUnit, Obstacle, saturating_u64},
     rpc::RpcError,
 };
 
@@ -117,8 +117,10 @@ impl Budget {
             self.shortfall = self.shortfall.saturating_add(needed.saturating_sub(balance));
         }
         let problem = if amount > balance { Problem::NoFunds } else { Problem::NoGas };
+        let balance = CoinUnit::SOL.format_u64(balance);
+        let needed = CoinUnit::SOL.format_u64(needed);
         let detail = format!(
-            "the sender has {balance} lamports and needs {needed}, including the marker, fee, rent and its own minimum balance; fund it"
+            "the sender has {balance} and needs {needed}, including the marker, fee, rent and its own minimum balance; fund it"
         );
         Err(Obstacle::new(problem, detail))
     }
@@ -273,8 +275,9 @@ impl SolanaDriver {
         let units = match self.node.simulate(&self.message(job, token, options)?).await? {
             Simulation::Succeeded { units } => units,
             Simulation::Failed(error) => {
+                let minimum = CoinUnit::SOL.format_u64(MIN_BALANCE);
                 let detail = format!(
-                    "the simulation failed; check for a frozen token account, a transfer hook, or a new recipient that gets less than the rent-exempt minimum of at most {MIN_BALANCE} lamports: {error}"
+                    "the simulation failed; check for a frozen token account, a transfer hook, or a new recipient that gets less than the rent-exempt minimum of at most {minimum}: {error}"
                 );
                 return Err(Obstacle::new(Problem::WouldRevert, detail));
             }
@@ -311,10 +314,7 @@ impl SolanaDriver {
         let balance = balance.saturating_sub(reserved);
         let amount = job.payment.amount;
         if Amount::from_u64(balance) < amount {
-            let detail = format!(
-                "the sender's token account has {balance} base units and needs {amount}; fund it"
-            );
-            return Err(Obstacle::new(Problem::NoFunds, detail));
+            return Err(Obstacle::no_funds(job, Amount::from_u64(balance)));
         }
 
         let has_account =

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     driver::{Draft, Job, Plan, Problem, Progress, Workload},
-    obstacle::{Obstacle, saturating_u64},
+    obstacle::{CoinUnit, Obstacle, saturating_u64},
     rpc::RpcError,
 };
 
@@ -93,8 +93,11 @@ impl Budget {
             self.shortfall = self.shortfall.saturating_add(needed.saturating_sub(balance));
         }
         let problem = if sun_of(job) > balance { Problem::NoFunds } else { Problem::NoGas };
+        let balance = CoinUnit::TRX.format_u64(balance);
+        let needed = CoinUnit::TRX.format_u64(needed);
+        let fee = CoinUnit::TRX.format_u64(fee);
         let detail = format!(
-            "the sender has {balance} sun and needs {needed}, including fees of up to {fee}; fund it"
+            "the sender has {balance} and needs {needed}, including fees of up to {fee}; fund it"
         );
         Err(Obstacle::new(problem, detail))
     }
@@ -268,8 +271,10 @@ impl TronDriver {
         let other_fees = self.other_fees(job, Envelope { fee_limit: wanted, ..envelope })?;
         let needed = estimate.saturating_add(other_fees);
         if needed > cap {
+            let needed = CoinUnit::TRX.format_u64(needed);
+            let cap = CoinUnit::TRX.format_u64(cap);
             let detail = format!(
-                "the fee of up to {needed} sun is above the cap of {cap}; cancel the transfer, and choose a higher cap"
+                "the fee of up to {needed} is above the cap of {cap}; cancel the transfer, and choose a higher cap"
             );
             return Err(Obstacle::new(Problem::FeeAboveCap, detail));
         }
@@ -326,10 +331,7 @@ impl TronDriver {
         };
         let balance = balance.saturating_sub(reserved);
         if balance < amount {
-            let detail = format!(
-                "the sender has {balance} base units of the token and needs {amount}; fund it"
-            );
-            return Err(Obstacle::new(Problem::NoFunds, detail));
+            return Err(Obstacle::no_funds(job, balance));
         }
 
         if budget.unfunded >= MAX_UNFUNDED {

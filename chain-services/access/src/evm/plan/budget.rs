@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::U256;
-use quorate_policy::{amount::Amount, chain::Asset, payload::TransferIntent};
+use quorate_policy::{amount::Amount, chain::Asset};
 
 use super::{Slots, gas::GasLimits};
 use crate::{
@@ -16,18 +16,13 @@ use crate::{
         shared::SharedChain,
         transaction::{Call, UnsignedTransaction, to_amount, to_u256},
     },
-    obstacle::Obstacle,
+    obstacle::{CoinUnit, Obstacle},
     rpc::RpcError,
 };
 
 /// The size of a top-up for a fee that only the chain knows, as a multiple of the gas that the
 /// account has. A transfer gets few top-ups, so they must grow quickly.
 const BLIND_TOP_UP_FACTOR: u64 = 4;
-
-fn no_gas(missing: U256) -> Obstacle {
-    let detail = format!("the account lacks {missing} wei for gas; fund it");
-    Obstacle { problem: Problem::NoGas, detail, top_up: Some(to_amount(missing)) }
-}
 
 /// The bounds on the price of an attempt.
 #[derive(Clone, Copy, Debug, Default)]
@@ -78,6 +73,7 @@ pub(super) struct Budget {
     /// `None` for a contract that is not a token.
     balances: BTreeMap<Asset, Result<Option<U256>, RpcError>>,
     reserved: BTreeMap<Asset, U256>,
+    unit: CoinUnit,
 }
 
 impl Budget {
@@ -93,7 +89,9 @@ impl Budget {
         let coins = reader.balance(Asset::Native, height).await?;
         let floor = chain.tracker.fee_floor();
         let balances = BTreeMap::from([(Asset::Native, Ok(coins))]);
-        let mut budget = Self { market, floor, extra_fees, balances, reserved: BTreeMap::new() };
+        let unit = CoinUnit::of_evm(chain.chain);
+        let mut budget =
+            Self { market, floor, extra_fees, balances, reserved: BTreeMap::new(), unit };
 
         for slot in slots.values() {
             let gas = slot.attempts.iter().map(|(_, attempt)| attempt.gas).max();
@@ -133,15 +131,21 @@ impl Budget {
         Some(self.balance(asset)?.saturating_sub(reserved))
     }
 
-    pub(super) fn check_funds(&self, payment: &TransferIntent) -> Result<(), Obstacle> {
-        let asset = payment.asset;
-        let amount = to_u256(payment.amount);
+    fn format(&self, wei: U256) -> String {
+        self.unit.format(to_amount(wei))
+    }
+
+    fn no_gas(&self, missing: U256) -> Obstacle {
+        let detail = format!("the sender lacks {} for the fee; fund it", self.format(missing));
+        Obstacle { problem: Problem::NoGas, detail, top_up: Some(to_amount(missing)) }
+    }
+
+    pub(super) fn check_funds(&self, job: &Job) -> Result<(), Obstacle> {
+        let asset = job.payment.asset;
+        let amount = to_u256(job.payment.amount);
         match self.available(asset) {
             Some(available) if available >= amount => Ok(()),
-            Some(available) => Err(Obstacle::new(
-                Problem::NoFunds,
-                format!("the account has {available} base units left and needs {amount}; fund it"),
-            )),
+            Some(available) => Err(Obstacle::no_funds(job, to_amount(available))),
             None => Err(Obstacle::new(
                 Problem::WouldRevert,
                 format!("{asset} is not an ERC-20 token on this chain"),
@@ -156,7 +160,7 @@ impl Budget {
     /// Checks that the account can still pay for the next transaction, which costs up to `cost`.
     pub(super) fn check_gas(&self, cost: U256) -> Result<(), Obstacle> {
         let balance = self.coins();
-        if balance < cost { Err(no_gas(cost.saturating_sub(balance))) } else { Ok(()) }
+        if balance < cost { Err(self.no_gas(cost.saturating_sub(balance))) } else { Ok(()) }
     }
 
     /// Returns the obstacle of a call that the chain rejects for its funds, although they cover
@@ -169,7 +173,8 @@ impl Budget {
             return None;
         }
 
-        let detail = format!("the chain asks for more than {spare} wei in fees; fund the account");
+        let spare = self.format(spare);
+        let detail = format!("the chain asks for more than {spare} in fees; fund the account");
         Some(Obstacle { problem: Problem::NoGas, detail, top_up: Some(to_amount(top_up)) })
     }
 
@@ -197,12 +202,13 @@ impl Budget {
     /// Prices the first attempt of a payment, and reserves its funds.
     pub(super) fn start(
         &mut self,
-        payment: &TransferIntent,
+        job: &Job,
         call: Call,
         limits: GasLimits,
         terms: PriceTerms,
     ) -> Result<PricedCall, Obstacle> {
-        self.check_funds(payment)?;
+        let payment = &job.payment;
+        self.check_funds(job)?;
         let gas = self.choose_gas(&call, limits, terms);
         let priced = self.price(call, gas, terms)?;
         if payment.asset != Asset::Native {
@@ -240,19 +246,20 @@ impl Budget {
         let cap_per_gas = per_gas(cap.saturating_sub(extra));
         let market = self.market.with_floor(self.floor, cap_per_gas);
         let Some(wanted) = market.offer(replaced, cap_per_gas) else {
-            let fee = total(market.price()).saturating_add(extra);
-            let detail = format!(
-                "the fee is now about {fee} wei and the cap is {cap}; waiting for lower fees"
-            );
+            let fee = self.format(total(market.price()).saturating_add(extra));
+            let cap = self.format(cap);
+            let detail =
+                format!("the fee is now about {fee} and the cap is {cap}; waiting for lower fees");
             return Err(Obstacle::new(Problem::FeeAboveCap, detail));
         };
 
         if let Some(tip) = rejected_tip
             && wanted.priority() < raised(tip)
         {
-            let detail = format!(
-                "a tip of {tip} wei per gas is rejected and the cap is {cap}; waiting for lower fees"
-            );
+            let tip = self.format(total(tip));
+            let cap = self.format(cap);
+            let detail =
+                format!("a tip of {tip} is rejected and the cap is {cap}; waiting for lower fees");
             return Err(Obstacle::new(Problem::FeeAboveCap, detail));
         }
 
@@ -265,6 +272,6 @@ impl Budget {
         {
             return Ok((fees, total(fees.max).saturating_add(fixed)));
         }
-        Err(no_gas(total(wanted.max).saturating_add(fixed).saturating_sub(funds)))
+        Err(self.no_gas(total(wanted.max).saturating_add(fixed).saturating_sub(funds)))
     }
 }

@@ -65,7 +65,7 @@ impl Planner {
             self.note_simulation(job, gas.clone(), work.monotonic_now);
             let budget = step.budget().await?;
             let terms = budget.first_terms(job);
-            match gas.and_then(|gas| budget.start(&job.payment, call, gas, terms)) {
+            match gas.and_then(|gas| budget.start(job, call, gas, terms)) {
                 Ok(priced) => ready.push((job, priced)),
                 Err(obstacle) => obstacle.report(job, &mut step.plan),
             }
@@ -115,7 +115,7 @@ impl Planner {
             result => result?,
         }
 
-        if let Err(obstacle) = budget.check_funds(&job.payment) {
+        if let Err(obstacle) = budget.check_funds(job) {
             return Ok(Some(obstacle));
         }
         let Some(gas) = gas else { return Ok(None) };

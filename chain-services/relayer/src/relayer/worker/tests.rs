@@ -42,6 +42,7 @@ fn update(state: &str, ended: Vec<RoundEnd>) -> TransferUpdate {
         transfer: transfer(),
         payment: Arc::new(payment(Asset::Native)),
         fee_cap: Amount::from_u64(1),
+        unit: None,
         state: TransferState::parse(state),
         may_attempt: true,
         is_stopped: false,

@@ -37,6 +37,8 @@ pub(super) struct OpenTransfer {
     signed: Arc<SignedIntent>,
     payment: Arc<TransferIntent>,
     fee_cap: Amount,
+    /// The name and the decimals of its asset.
+    unit: Option<(String, u8)>,
     /// Whether the coordinator asks for an attempt.
     is_allowed: bool,
     /// Whether the coordinator says that the transfer has ended.
@@ -80,6 +82,7 @@ impl OpenTransfer {
             signed: Arc::new(signed),
             payment,
             fee_cap: Amount::ZERO,
+            unit: None,
             is_allowed: false,
             is_closed: false,
             is_stopped: false,
@@ -98,6 +101,7 @@ impl OpenTransfer {
     /// Takes over the coordinator's view. The rounds stay as the journal has them.
     pub(super) fn update(&mut self, update: &TransferUpdate) {
         self.fee_cap = update.fee_cap;
+        self.unit.clone_from(&update.unit);
         self.is_allowed = update.may_attempt;
         self.is_closed = update.is_closed();
         self.is_stopped = update.is_stopped;
@@ -272,6 +276,7 @@ impl OpenTransfer {
             created_ms: intent.created_ms,
             expires_ms: intent.expires_ms,
             fee_cap: self.fee_cap,
+            unit: self.unit.clone(),
             may_attempt,
             is_abandoned,
             is_stopped: self.is_stopped,
