@@ -105,6 +105,8 @@ pub(crate) struct QuotaPlanner<'a> {
     reservations: RefCell<BTreeMap<LimitCounter, Rc<Booked>>>,
     /// The transfers that count against budgets too, and the request's own id among them.
     queue: Option<(&'a BudgetQueue, RequestId)>,
+    /// Selects the budget counters that the request does not fit, whatever they have left.
+    is_held: &'a dyn Fn(&LimitCounter) -> bool,
     /// The budget charges that have been checked so far.
     charges: RefCell<Charges>,
 }
@@ -116,6 +118,7 @@ impl<'a> QuotaPlanner<'a> {
             nodes,
             reservations: RefCell::new(BTreeMap::new()),
             queue: None,
+            is_held: &|_| false,
             charges: RefCell::new(BTreeMap::new()),
         }
     }
@@ -123,6 +126,10 @@ impl<'a> QuotaPlanner<'a> {
     /// Counts the other transfers of a queue against the budgets.
     pub(crate) fn with_queue(self, queue: Option<(&'a BudgetQueue, RequestId)>) -> Self {
         Self { queue, ..self }
+    }
+
+    pub(crate) fn with_hold(self, is_held: &'a dyn Fn(&LimitCounter) -> bool) -> Self {
+        Self { is_held, ..self }
     }
 
     pub(crate) fn into_charges(self) -> Charges {
@@ -259,6 +266,12 @@ impl LedgerView for QuotaPlanner<'_> {
             self.charges.borrow_mut().insert(demand.meter.clone(), demand.asked);
         }
         let state = self.counter_state(&demand.meter, self.version(conflict_keys));
-        Some(refusal::weigh(&state, demand, format))
+        let outcome = refusal::weigh(&state, demand, format);
+        if outcome == LimitOutcome::Fits && (self.is_held)(&demand.meter) {
+            let message =
+                format!("{} has refilled, but the recipients must be checked", demand.name);
+            return Some(LimitOutcome::Exceeds { message, remedy: None });
+        }
+        Some(outcome)
     }
 }

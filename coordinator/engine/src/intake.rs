@@ -29,6 +29,7 @@ use crate::keys::{Key, Keys};
 
 pub(crate) mod budgets;
 pub(crate) mod evaluation;
+pub mod hold;
 pub mod limit;
 mod missing_nodes;
 pub mod unread;
@@ -55,6 +56,15 @@ pub(crate) struct Intake {
     pub(crate) kind: Option<PayloadKind>,
     /// The stored transfers and retries of an attempt, once they are loaded.
     pub(crate) embedded: Vec<Arc<Record>>,
+    pub(crate) form: IntentForm,
+}
+
+/// Whether an intent has its initiator's signature.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IntentForm {
+    Signed,
+    /// A transfer that its initiator has yet to authorise. It is only for a dry run.
+    Draft,
 }
 
 /// Reason code for an attempt that too few connected quota holders could acknowledge or reserve.
@@ -80,6 +90,7 @@ pub(crate) fn read(
     policy: &Installed,
     keys: &Keys,
     bytes: Bytes,
+    form: IntentForm,
 ) -> Result<Intake, Failure> {
     if bytes.len() > MAX_SIGNED {
         let message =
@@ -97,7 +108,7 @@ pub(crate) fn read(
     }
 
     let document = policy.document();
-    if !authenticate(document, &signed) {
+    if form == IntentForm::Signed && !authenticate(document, &signed) {
         let message = "the intent is not signed by a key enrolled in the policy for its initiator";
         return Err(Failure::new(FailureCode::NotAuthorised, message)
             .hint("check the initiator's name and key"));
@@ -133,6 +144,7 @@ pub(crate) fn read(
         bytes,
         kind: PayloadKind::of(&intent.raw_tx),
         embedded: Vec::new(),
+        form,
         signed: Arc::new(signed),
         key,
         lines,
@@ -187,7 +199,7 @@ pub(crate) fn is_escalated(decision: &Decision) -> bool {
     *needs != v1::Needs::default() && reasons.iter().any(is_limit)
 }
 
-fn undecodable(error: &impl fmt::Display) -> Failure {
+pub(crate) fn undecodable(error: &impl fmt::Display) -> Failure {
     Failure::new(FailureCode::Denied, error.to_string())
         .hint("do not approve it; tell its initiator")
 }

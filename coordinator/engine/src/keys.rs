@@ -16,7 +16,9 @@ use quorate_core::{
     lineage::{Learned, Lineage, LineageRefusal, Sharing},
     reshare::Certificate,
 };
-use quorate_policy::{document::Wallet, intent::SignedIntent, transaction::WalletKeys as _};
+use quorate_policy::{
+    address, chain::Address, document::Wallet, intent::SignedIntent, transaction::WalletKeys as _,
+};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
 /// The coordinator's node id in a lineage: it tracks the sharings but is a member of none.
@@ -128,7 +130,7 @@ impl Key {
     /// Returns the key's address on a chain; empty if the chain does not use the key's scheme.
     pub(crate) fn address(&self, chain: &str) -> String {
         let scheme = self.package.purpose().as_str();
-        quorate_policy::address::of(chain, scheme, &self.public_key).unwrap_or_default()
+        address::of(chain, scheme, &self.public_key).unwrap_or_default()
     }
 
     /// The address on the main network that keys of this scheme are mostly for.
@@ -188,6 +190,13 @@ impl Keys {
     /// Returns a wallet's key.
     pub(crate) fn of_wallet(&self, wallet: &Wallet) -> Option<Arc<Key>> {
         self.get(&KeyId::from_bytes(wallet.key_id))
+    }
+
+    /// Returns a wallet's address at a path below its key.
+    pub(crate) fn wallet_address(&self, wallet: &Wallet, path: &[u32]) -> Option<Address> {
+        let key = self.of_wallet(wallet)?;
+        let keys = PackageKeys(&key.package);
+        address::at(wallet.chain, keys.scheme()?, &keys.public_key_at(path)?).ok()
     }
 
     /// Returns the key that an intent names.

@@ -182,6 +182,8 @@ pub struct Case<'a> {
     pub first_seen_ms: u64,
     /// Encoded signed statements, the newest included.
     pub approvals: &'a [Bytes],
+    /// The reasons of its last stored decision; none for a new request.
+    pub reasons: &'a [v1::Reason],
     /// Every debit but those of this request.
     pub ledger: &'a dyn LedgerView,
     /// The nodes' quota reservations.

@@ -42,6 +42,7 @@ mod blocked_wallets;
 mod budgets;
 mod changes;
 mod closing;
+mod hold;
 mod missing_nodes;
 
 const EXPLORERS: &str =

@@ -1,7 +1,7 @@
 //! The gRPC service `Budgets`.
 
 use futures_util::future::BoxFuture;
-use quorate_coordinator_store::store::RequestId;
+use quorate_coordinator_store::store::{Record, RequestId};
 use quorate_proto::{
     convert::protocol,
     v1::{BudgetList, BudgetQuery, Failure, budgets_server::Budgets},
@@ -23,6 +23,12 @@ impl Calls {
                 None => queries.budgets().await,
             }
         })
+    }
+
+    /// Returns whether a waiting request needs approvals whatever its budgets have left.
+    #[must_use]
+    pub fn lacks_approvals_despite_refill(&self, record: &Record) -> bool {
+        self.api.engine.requests.lacks_approvals_despite_refill(record)
     }
 }
 

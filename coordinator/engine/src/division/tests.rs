@@ -75,6 +75,7 @@ fn with<T>(books: &FakeBooks, nodes: &Nodes, work: impl FnOnce(&QuotaPlanner<'_>
         now_ms: NOW,
         first_seen_ms: NOW,
         approvals: &[],
+        reasons: &[],
         ledger: &ledger.view([1; 32]),
         books,
     };

@@ -60,8 +60,10 @@ mod expiry;
 mod holder_history;
 mod load;
 mod metrics;
+mod payment_index;
 mod peers;
 mod quota_usage;
+mod recipients;
 mod refunds;
 mod release;
 mod risk_gate;
@@ -139,6 +141,8 @@ pub struct Requests {
     metrics: metrics::RequestMetrics,
     /// Serialises refund passes.
     refunding: tokio::sync::Mutex<()>,
+    /// Serialises batches of the payment index.
+    indexing: tokio::sync::Mutex<()>,
     /// Set at shutdown, to refuse new requests.
     draining: AtomicBool,
     /// Signalled when a signing task ends.
@@ -203,6 +207,7 @@ impl Requests {
             released: Arc::clone(&resources.released),
             metrics: metrics::RequestMetrics::default(),
             refunding: tokio::sync::Mutex::default(),
+            indexing: tokio::sync::Mutex::default(),
             draining: AtomicBool::new(false),
             try_ended: Notify::new(),
         };

@@ -11,17 +11,23 @@ use quorate_policy::{
         Approved, Code, Denied, Facts, Fraction, Reason, Verdict,
         approval_times::{has_approval_delay, time_key_of},
         attempt::FirstSeen,
-        entry::{evaluate_with, obligations},
+        entry::{evaluate_draft, evaluate_with, obligations},
     },
     governance::{Installed, REACTION_TIME_MS},
     intent::SignedIntent,
+    limit_counter::LimitCounter,
     statement::SignedStatement,
     time::Period,
     transfers::rounds::acknowledgement_quorum,
 };
 use quorate_proto::{convert::wallet_keys::PackageKeys, v1};
 
-use super::{Intake, Stage, TOO_FEW_HOLDERS, budgets::QueueAccess, missing_nodes};
+use super::{
+    Intake, IntentForm, Stage, TOO_FEW_HOLDERS,
+    budgets::QueueAccess,
+    hold::{Hold, RecipientCheck},
+    missing_nodes,
+};
 use crate::{
     division::{
         Nodes, QuotaPlanner,
@@ -39,12 +45,14 @@ pub(crate) struct Conditions {
     /// Whether the nodes may have governance records that this coordinator lacks. A request then
     /// waits if they could reverse its denial.
     pub(crate) may_lack_records: bool,
+    pub(crate) recipients: RecipientCheck,
 }
 
 /// A request with the conditions of its evaluation.
 struct Evaluation {
     conditions: Conditions,
     signed: Arc<SignedIntent>,
+    form: IntentForm,
     key: Arc<Key>,
     embedded: Vec<Arc<Record>>,
 }
@@ -63,26 +71,36 @@ pub(crate) fn judge(
     let evaluation = Evaluation {
         conditions,
         signed: Arc::clone(&intake.signed),
+        form: intake.form,
         key: Arc::clone(&intake.key),
         embedded: intake.embedded.clone(),
     };
 
     Arc::new(move |case: &Case<'_>| {
         case.books.report_conflict_keys(&conflict_keys);
+        let Conditions { policy, recipients, .. } = &evaluation.conditions;
+        let hold = Hold::new(policy.document(), case, recipients);
+        let is_held =
+            |counter: &LimitCounter| hold.as_ref().is_some_and(|hold| hold.covers(counter));
+
         let evaluate_with_queue = |queue: Option<(&BudgetQueue, RequestId)>| {
             let mut charges = Charges::new();
             let judgement = missing_nodes::judge(kind, stage, &nodes, |nodes| {
-                let planner = QuotaPlanner::new(case, nodes).with_queue(queue);
+                let planner = QuotaPlanner::new(case, nodes).with_queue(queue).with_hold(&is_held);
                 let judgement = evaluation.run(case, nodes, &planner);
                 charges = planner.into_charges();
                 judgement
             });
             (judgement, charges)
         };
-        match &queue {
+        let mut judgement = match &queue {
             Some(queue) => queue.judge(case, evaluate_with_queue),
             None => evaluate_with_queue(None).0,
+        };
+        if let Some(hold) = &hold {
+            hold.record(&mut judgement.decision);
         }
+        judgement
     })
 }
 
@@ -106,24 +124,29 @@ impl Evaluation {
         };
 
         let keys = PackageKeys(&self.key.package);
-        let decision =
-            match evaluate_with(policy, &keys, &self.signed, &approvals, &facts, &first_seen) {
-                Verdict::Approved(approved) => match self.divide(case, nodes, planner, &approved) {
-                    Ok(decision) => return Judgement { decision, token: Some(approved) },
-                    Err(reason) => self.refuse_for_now(vec![reason]),
-                },
-                Verdict::Denied(denied) if *may_lack_records && depends_on_records(&denied) => {
-                    Decision::Wait(vec![records_missing()], v1::Needs::default())
-                }
-                Verdict::Denied(denied) if denied.may_pass_later() => {
-                    self.refuse_for_now(self.reasons(&denied))
-                }
-                Verdict::Denied(denied) => Decision::Deny(self.reasons(&denied)),
-                Verdict::Needs(needs) => {
-                    let reasons = needs.reasons.iter().map(v1::Reason::from).collect();
-                    Decision::Wait(reasons, v1::Needs::from(&needs))
-                }
-            };
+        let verdict = match self.form {
+            IntentForm::Signed => {
+                evaluate_with(policy, &keys, &self.signed, &approvals, &facts, &first_seen)
+            }
+            IntentForm::Draft => evaluate_draft(policy, &keys, &self.signed, &facts),
+        };
+        let decision = match verdict {
+            Verdict::Approved(approved) => match self.divide(case, nodes, planner, &approved) {
+                Ok(decision) => return Judgement { decision, token: Some(approved) },
+                Err(reason) => self.refuse_for_now(vec![reason]),
+            },
+            Verdict::Denied(denied) if *may_lack_records && depends_on_records(&denied) => {
+                Decision::Wait(vec![records_missing()], v1::Needs::default())
+            }
+            Verdict::Denied(denied) if denied.may_pass_later() => {
+                self.refuse_for_now(self.reasons(&denied))
+            }
+            Verdict::Denied(denied) => Decision::Deny(self.reasons(&denied)),
+            Verdict::Needs(needs) => {
+                let reasons = needs.reasons.iter().map(v1::Reason::from).collect();
+                Decision::Wait(reasons, v1::Needs::from(&needs))
+            }
+        };
         Judgement { decision, token: None }
     }
 

@@ -13,7 +13,7 @@ use crate::service::{
 };
 
 pub(super) const THREE_PAYMENTS: &str = "count = 3\nwindow = \"24h\"\n";
-const ABOVE: &str = "above = { require = [{ group = \"treasury\", min = 1 }] }\n";
+pub(super) const ABOVE: &str = "above = { require = [{ group = \"treasury\", min = 1 }] }\n";
 const DAY_MS: u64 = 86_400_000;
 
 pub(super) fn with_budget(cluster: &Cluster, keys: &[&str]) -> String {
@@ -22,7 +22,7 @@ pub(super) fn with_budget(cluster: &Cluster, keys: &[&str]) -> String {
 }
 
 impl Client<'_> {
-    async fn budgets(&self, request_id: &Bytes) -> Vec<BudgetStatus> {
+    pub(super) async fn budgets(&self, request_id: &Bytes) -> Vec<BudgetStatus> {
         let query = BudgetQuery { request_id: request_id.clone() };
         let list = BudgetsClient::new(self.channel.clone()).list_budgets(query).await;
         list.expect("answers").into_inner().budgets

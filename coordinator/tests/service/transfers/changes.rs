@@ -103,7 +103,12 @@ async fn evaluations(metrics: SocketAddr) -> u64 {
 }
 
 impl Client<'_> {
-    async fn send_to(&self, number: u8, recipient: Address, memo: &str) -> v1::TransferStatus {
+    pub(super) async fn send_to(
+        &self,
+        number: u8,
+        recipient: Address,
+        memo: &str,
+    ) -> v1::TransferStatus {
         let mut intent = self.intent(number, 1_000);
         let payment = TransferIntent::decode(&intent.raw_tx).expect("decodes");
         intent.raw_tx = TransferIntent { recipient, memo: memo.to_owned(), ..payment }.encode();
@@ -139,7 +144,7 @@ impl Client<'_> {
         drop(RestrictionsClient::new(self.channel.clone()).add_restriction(request).await);
     }
 
-    async fn until_reason(&self, transfer: &v1::TransferStatus, code: &str) {
+    pub(super) async fn until_reason(&self, transfer: &v1::TransferStatus, code: &str) {
         let deadline = Deadline::start();
         loop {
             let status = self.get(transfer).await;

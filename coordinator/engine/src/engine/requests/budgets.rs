@@ -7,12 +7,19 @@ use quorate_coordinator_store::{
     store::{Record, RequestId},
     transfer_machine::{is_being_closed, is_ready},
 };
-use quorate_policy::{document::Document, governance::Installed};
-use quorate_proto::v1;
+use quorate_policy::{
+    document::Document,
+    evaluate::{Facts, Fraction, Verdict, attempt::FirstSeen, entry::evaluate_with},
+    governance::Installed,
+    ledger::Ledger,
+    statement::SignedStatement,
+};
+use quorate_proto::{convert::wallet_keys::PackageKeys, v1};
 use quorate_service::metrics::{MetricDescriptor, Scrape};
 
 use super::{Requests, transfers::next_check_at};
 use crate::{
+    clock,
     division::budget_queue::BudgetQueue,
     intake::{Intake, budgets::QueueAccess, is_limit},
 };
@@ -62,6 +69,36 @@ impl Requests {
                 .governance
                 .policy()
                 .is_ok_and(|policy| waits_for_budget(policy.document(), record))
+    }
+
+    /// Returns whether a request would lack approvals even if every budget were unused. Its reasons
+    /// do not tell, because they name only the strictest requirement of each group.
+    pub(crate) fn lacks_approvals_despite_refill(&self, record: &Record) -> bool {
+        let Ok((intake, policy)) = self.parse_stored(record) else { return false };
+        let approvals: Vec<_> = record
+            .approvals
+            .iter()
+            .filter_map(|bytes| SignedStatement::decode(bytes).ok())
+            .collect();
+        let unused = Ledger::new();
+        let facts = Facts {
+            now_ms: clock::now_ms(),
+            first_seen_ms: Some(record.status.created_ms),
+            frozen: false,
+            ledger: &unused.view(*record.id.as_bytes()),
+            share_of_limit: Fraction::WHOLE,
+        };
+
+        let keys = PackageKeys(&intake.key.package);
+        let verdict = evaluate_with(
+            &policy,
+            &keys,
+            &intake.signed,
+            &approvals,
+            &facts,
+            &FirstSeen::default(),
+        );
+        matches!(verdict, Verdict::Needs(needs) if !needs.groups.is_empty())
     }
 
     /// Runs a pass over the ready transfers and the waiting requests whenever one is due.

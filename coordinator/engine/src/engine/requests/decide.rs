@@ -22,9 +22,10 @@ use crate::{
     clock,
     division::Nodes,
     intake::{
-        self, Intake, Stage,
+        self, Intake, IntentForm, Stage,
         budgets::QueueAccess,
         evaluation::{self, Conditions},
+        hold::{self, RecipientCheck},
     },
     keys::Key,
 };
@@ -93,7 +94,8 @@ impl Requests {
     /// Evaluates an announced request again under the current conditions.
     pub(super) async fn reevaluate(self: &Arc<Self>, id: RequestId) {
         let Some(record) = self.peek(id) else { return };
-        let (evaluator, reach) = match self.evaluator_for_waiting(&record) {
+        let recipients = self.check_recipients(&record).await;
+        let (evaluator, reach) = match self.evaluator_after_check(&record, recipients) {
             Ok(prepared) => prepared,
             Err(failure) if kind_of(&record).is_some() => {
                 (hold_back(failure, None), Reach::Reserve)
@@ -106,6 +108,7 @@ impl Requests {
                 (hold_back(failure, expires_ms), Reach::Reserve)
             }
         };
+        let evaluator = hold::keep_record(self.governance.policy().ok(), evaluator);
 
         match self.store.decide(id, None, evaluator, reach, clock::now_ms()).await {
             Ok(decided) => {
@@ -156,14 +159,19 @@ impl Requests {
         nodes: Nodes,
         queue: Option<QueueAccess>,
     ) -> Judge {
-        let conditions = Conditions {
+        let evaluator =
+            evaluation::judge(intake, self.conditions(policy, intake, stage), nodes, queue);
+        self.wait_for_acknowledgers(policy, intake, evaluator)
+    }
+
+    fn conditions(&self, policy: &Arc<Installed>, intake: &Intake, stage: Stage) -> Conditions {
+        Conditions {
             policy: Arc::clone(policy),
             stage,
             freeze: self.governance.freeze_description(),
             may_lack_records: self.may_lack_records_for(intake, policy),
-        };
-        let evaluator = evaluation::judge(intake, conditions, nodes, queue);
-        self.wait_for_acknowledgers(policy, intake, evaluator)
+            recipients: RecipientCheck::NotMade,
+        }
     }
 
     /// Parses a stored request again under the current policy.
@@ -177,15 +185,30 @@ impl Requests {
 
     /// Decodes and authenticates a signed intent; see [`intake::read`].
     pub(super) fn read_intake(&self, policy: &Installed, bytes: Bytes) -> Result<Intake, Failure> {
-        intake::read(self.cluster.cluster_id.as_str(), policy, self.key_lifecycle.keys(), bytes)
+        let cluster_id = self.cluster.cluster_id.as_str();
+        intake::read(cluster_id, policy, self.key_lifecycle.keys(), bytes, IntentForm::Signed)
     }
 
     /// Builds the evaluator for a waiting request, and says how far the request may advance.
     pub(super) fn evaluator_for_waiting(&self, record: &Record) -> Result<(Judge, Reach), Failure> {
+        let (evaluator, reach) = self.evaluator_after_check(record, RecipientCheck::NotMade)?;
+        Ok((hold::keep_record(self.governance.policy().ok(), evaluator), reach))
+    }
+
+    fn evaluator_after_check(
+        &self,
+        record: &Record,
+        recipients: RecipientCheck,
+    ) -> Result<(Judge, Reach), Failure> {
         self.metrics.count_evaluation();
         let (mut intake, policy) = self.parse_stored(record)?;
         self.set_addresses(record.id, intake.addresses.take());
-        let evaluator = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
+
+        let conditions =
+            Conditions { recipients, ..self.conditions(&policy, &intake, Stage::Waiting) };
+        let queue = self.queue_access(&policy, &intake);
+        let evaluator = evaluation::judge(&intake, conditions, self.nodes(&intake), queue);
+        let evaluator = self.wait_for_acknowledgers(&policy, &intake, evaluator);
         Ok((evaluator, self.reach(&intake.key)))
     }
 }

@@ -13,16 +13,19 @@ use quorate_coordinator_store::{
     store::{Decision, RequestId, versions::ConflictQuery},
 };
 use quorate_policy::{
-    governance::Installed, intent::SignedIntent, payload::PayloadKind, wallet_selector::wallet_id,
+    governance::Installed,
+    intent::{Intent, SignedIntent},
+    payload::PayloadKind,
+    wallet_selector::wallet_id,
 };
 use quorate_proto::v1::{self, Failure};
 
-use super::{Requests, release::too_few_nodes};
+use super::{Requests, release::too_few_nodes, transfers::check_recipient};
 use crate::{
     clock,
     engine::conflicts,
     error::SubmitError,
-    intake::{Intake, Stage, budgets::QueueAccess},
+    intake::{self, Intake, IntentForm, Stage, budgets::QueueAccess},
 };
 
 /// Builds the result of a dry run: the status that the request would have after submission.
@@ -111,8 +114,14 @@ impl Requests {
         let is_new = decided.changed;
         let key = Arc::clone(&intake.key);
         let is_transfer = intake.kind == Some(PayloadKind::Transfer);
-        let record = self.apply_decision(decided, Some((arrived, intake)));
+        let mut record = self.apply_decision(decided, Some((arrived, intake)));
         drop(signing_slot);
+
+        // The first answer must not promise that a payment goes on which is about to be held.
+        if is_new && record.state == State::Announced && self.is_held_or_due(&record).await {
+            Box::pin(self.reevaluate(record.id)).await;
+            record = self.record(record.id).await?;
+        }
 
         // A request that is signed at once is logged when it ends.
         if is_new && record.state != State::Signing {
@@ -181,9 +190,23 @@ impl Requests {
 
     /// Evaluates an intent as a dry run, without storing anything.
     pub(crate) async fn explain(&self, bytes: Bytes) -> Result<v1::RequestStatus, Failure> {
+        self.dry_run(bytes, IntentForm::Signed).await
+    }
+
+    /// Like [`Self::explain`], for a transfer that its initiator has yet to authorise.
+    pub(crate) async fn explain_draft(&self, draft: &Intent) -> Result<v1::RequestStatus, Failure> {
+        const NO_SIGNATURE: [u8; 64] = [0; 64];
+        let mut bytes = draft.encode();
+        bytes.extend(NO_SIGNATURE);
+        self.dry_run(bytes.into(), IntentForm::Draft).await
+    }
+
+    async fn dry_run(&self, bytes: Bytes, form: IntentForm) -> Result<v1::RequestStatus, Failure> {
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
-        let mut intake = self.read_intake(&policy, bytes)?;
+        let cluster_id = self.cluster.cluster_id.as_str();
+        let mut intake = intake::read(cluster_id, &policy, self.key_lifecycle.keys(), bytes, form)?;
+        check_recipient(&policy, &intake)?;
         self.load_embedded(&mut intake).await?;
 
         let queue = self.queue_access(&policy, &intake).map(QueueAccess::for_dry_run);

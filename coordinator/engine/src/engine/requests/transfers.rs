@@ -37,7 +37,7 @@ use tokio::sync::Semaphore;
 use super::{Requests, budgets::names_budget, release::too_few_nodes};
 use crate::{
     error::SubmitError,
-    intake::{Intake, TOO_FEW_HOLDERS},
+    intake::{Intake, TOO_FEW_HOLDERS, hold::is_hold},
     tasks::join_all,
 };
 
@@ -116,7 +116,7 @@ pub(crate) fn is_same_payment(stored: &TransferRecord, signed: &SignedIntent) ->
 
 /// Refuses a transfer of tokens to their own contract or to that of an `[[asset]]`, which would
 /// keep them. It guards against a mistake, so the nodes need not repeat it.
-fn check_recipient(policy: &Installed, intake: &Intake) -> Result<(), Failure> {
+pub(super) fn check_recipient(policy: &Installed, intake: &Intake) -> Result<(), Failure> {
     let intent = intake.signed.intent();
     let Ok(chain) = Chain::parse(&intent.chain) else { return Ok(()) };
     let Ok(transfer) = TransferIntent::decode(&intent.raw_tx) else { return Ok(()) };
@@ -270,6 +270,12 @@ impl Requests {
 
         let transfers = intake.embedded.iter();
         for transfer in transfers.filter(|record| kind_of(record) == Some(PayloadKind::Transfer)) {
+            // The attempt itself would pass, because the policy knows no hold.
+            if let Some(hold) = transfer.status.reasons.iter().find(|reason| is_hold(reason)) {
+                let message = format!("transfer {} is held: {}", transfer.id, hold.message);
+                return Err(Failure::new(FailureCode::Unavailable, message)
+                    .hint("wait until it is approved"));
+            }
             if let Some(reason) = self.missing_acknowledgers_now(transfer) {
                 // The transfer then waits for those nodes too, so the relayer stops trying.
                 if is_ready(&transfer.status) {

@@ -71,6 +71,7 @@ pub(super) fn evaluate(
         now_ms,
         first_seen_ms: record.map_or(now_ms, |record| record.status.created_ms),
         approvals: record.map_or(&[], |record| &record.approvals),
+        reasons: record.map_or(&[], |record| &record.status.reasons),
         ledger: view,
         books,
     });
