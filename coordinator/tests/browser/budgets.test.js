@@ -99,7 +99,8 @@ test("budgets", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
     assert.match(printed(`transfer status ${large.transfer_id}`), /^budget +each-trader for ann: 5,000 USD exceeds the 1,500 USD left of 10,000 USD in 1d; fits from 2/m);
 
     await cora.page.goto(`/console/requests/${large.transfer_id}`);
-    assert.match(await cora.page.innerText("#why"), /^It exceeds the budget “each-trader”[^]*0 of 1 approvals from cfo/);
+    assert.match(await cora.page.innerText(".budget-note"), /^It exceeds the budget “each-trader”/);
+    assert.match(await cora.page.innerText("#why"), /^0 of 1 approvals from cfo/);
     assert.doesNotMatch(await cora.page.innerText("#why"), /exceed a limit/);
     assert.match(await cora.page.innerText("#budgets"), /each-trader · ann\s+10,000 USD in 1 day\s+Exceeded\s+Budget left\s+1,500 USD\s+This payment\s+5,000 USD\s+Fits from/);
     assert.equal(await cora.page.getByText("It expires before then").isVisible(), refills_ms > large.expires_ms);

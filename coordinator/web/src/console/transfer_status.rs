@@ -57,6 +57,11 @@ pub(super) fn is_unsigned(transfer: &v1::TransferStatus) -> bool {
     matches!(transfer.state(), Some(TransferState::Waiting | TransferState::Approved))
 }
 
+/// Returns whether the nodes have confirmed that a transfer was never signed, and never will be.
+pub(super) fn is_safe_to_pay_again(transfer: &v1::TransferStatus) -> bool {
+    transfer.is(TransferState::Void) && transfer.vouched_by == "nodes"
+}
+
 /// Returns the problem in the relayer's report, if that keeps it from sending the transfer.
 pub(super) fn obstacle(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
     let is_open = matches!(
@@ -123,8 +128,8 @@ pub(super) struct Progress {
     pub(super) steps: Vec<Step>,
     pub(super) tone: Tone,
     pub(super) meaning: String,
-    /// The reason for which its outcome is unknown, and the English detail.
-    pub(super) reason: Option<Fact>,
+    /// The reason for which its outcome is unknown.
+    pub(super) reason: Option<String>,
     /// The id of the other request that has its idempotency key.
     pub(super) key_holder: Option<String>,
     /// The relayer's problem, and its English detail.
@@ -175,13 +180,13 @@ impl Progress {
             steps: STEPS.into_iter().enumerate().filter_map(step).collect(),
             tone,
             meaning: t.name("transfer_meaning", state.as_str()).to_owned(),
-            reason: (!closing.unknown_reason.is_empty()).then(|| {
-                Fact::new(t.name("unknown_reason", &closing.unknown_reason), &transfer.detail)
-            }),
+            reason: (!closing.unknown_reason.is_empty())
+                .then(|| t.name("unknown_reason", &closing.unknown_reason).to_owned()),
             key_holder: (!closing.key_holder.is_empty()).then(|| hex::encode(&closing.key_holder)),
             problem: report
                 .map(|report| Fact::new(t.name("problem", &report.problem), &report.detail)),
-            next_step: transfer.next_step.clone(),
+            // The note above an ended transfer has its next step.
+            next_step: if state.is_terminal() { String::new() } else { transfer.next_step.clone() },
             facts: facts.into_iter().flatten().collect(),
             retry: (!transfer.retry_id.is_empty()).then(|| hex::encode(&transfer.retry_id)),
             retry_label: t.say(if is_reported_unpaid(closing) {

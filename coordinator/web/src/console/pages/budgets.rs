@@ -3,8 +3,13 @@
 use std::cmp::Reverse;
 
 use askama::Template;
+use quorate_coordinator_engine::intake::hold::is_hold;
+use quorate_coordinator_store::store::Record;
 use quorate_policy::{
-    amount::Amount, digits::group_digits, document::prices::BUDGET_DECIMALS, time::Period,
+    amount::Amount,
+    digits::group_digits,
+    document::{Document, prices::BUDGET_DECIMALS},
+    time::Period,
 };
 use quorate_proto::v1::{BudgetList, BudgetStatus};
 
@@ -50,6 +55,24 @@ fn scaled(number: &str) -> Amount {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits = format!("{whole}{fraction:0<width$}", width = usize::from(BUDGET_DECIMALS));
     Amount::parse(digits.trim_start_matches('0')).unwrap_or(Amount::ZERO)
+}
+
+/// Returns whether a payment exceeds a bound even if nothing else has been paid.
+pub(super) fn never_fits(status: &BudgetStatus) -> bool {
+    status.window_ms == 0 || scaled(&status.asked) > scaled(&status.max)
+}
+
+/// Returns the mark of a waiting request that a budget keeps back.
+pub(super) fn mark(t: Text, document: &Document, record: &Record) -> Option<Mark> {
+    let reasons = &record.status.reasons;
+    let is_budget = |id: &str| document.budgets().iter().any(|budget| budget.id().as_str() == id);
+    if reasons.iter().any(is_hold) {
+        Some(Tone::Bad.says(t.say("budget.held")))
+    } else if reasons.iter().any(|reason| is_budget(&reason.rule)) {
+        Some(Tone::Wait.says(t.say("budget.over")))
+    } else {
+        None
+    }
 }
 
 impl BudgetRow {

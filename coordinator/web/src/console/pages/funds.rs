@@ -36,6 +36,49 @@ pub(super) struct Funds {
     pub(super) silent_since: Option<Time>,
 }
 
+/// The balances from which one wallet selector pays.
+pub(super) struct SenderBalances {
+    chain: Chain,
+    by_asset: BTreeMap<String, SignedAmount>,
+    time: Time,
+    silent_since: Option<Time>,
+}
+
+impl SenderBalances {
+    /// Returns `None` if the wallet's chain has no books.
+    pub(super) async fn load(visit: &Visit, selector: &str) -> Result<Option<Self>, v1::Failure> {
+        let Some(wallet) = display::wallet(visit.document(), selector) else { return Ok(None) };
+        let Some(status) = visit.calls.books_status().await? else { return Ok(None) };
+        let Some(progress) = status.chain(&wallet.chain.to_string()) else { return Ok(None) };
+        Ok(Some(Self {
+            chain: wallet.chain,
+            by_asset: sender_balances(visit, wallet, selector).await?,
+            time: Time::at(progress.block_ms),
+            silent_since: books::silent_since(&status),
+        }))
+    }
+
+    fn of(&self, asset: Asset) -> Option<SignedAmount> {
+        self.by_asset.get(&asset.to_string()).copied()
+    }
+
+    /// Returns whether a balance is less than a payment's amount, without the fee.
+    pub(super) fn lacks(&self, payment: &Payment) -> bool {
+        paid_amounts(payment).into_iter().any(|(asset, amount)| {
+            self.of(asset).unwrap_or_default().saturating_sub(amount.into()).is_negative()
+        })
+    }
+}
+
+fn paid_amounts(payment: &Payment) -> BTreeMap<Asset, Amount> {
+    let mut amounts = BTreeMap::new();
+    for transfer in payment.transfers.iter().filter(|transfer| display::is_payment(transfer.kind)) {
+        let sum = amounts.entry(transfer.asset).or_insert(Amount::ZERO);
+        *sum = sum.saturating_add(transfer.amount);
+    }
+    amounts
+}
+
 impl Funds {
     /// Returns `None` if the payment's chain has no books.
     pub(super) async fn load(
@@ -43,34 +86,19 @@ impl Funds {
         selector: &str,
         payment: &Payment,
     ) -> Result<Option<Self>, v1::Failure> {
+        let Some(sender) = SenderBalances::load(visit, selector).await? else { return Ok(None) };
         let document = visit.document();
-        let Some(wallet) = display::wallet(document, selector) else { return Ok(None) };
-        let Some(status) = visit.calls.books_status().await? else { return Ok(None) };
-        let Some(progress) = status.chain(&wallet.chain.to_string()) else { return Ok(None) };
-
-        let mut needed = BTreeMap::new();
-        for transfer in
-            payment.transfers.iter().filter(|transfer| display::is_payment(transfer.kind))
-        {
-            let sum = needed.entry(transfer.asset).or_insert(Amount::ZERO);
-            *sum = sum.saturating_add(transfer.amount);
-        }
-
-        let in_books = sender_balances(visit, wallet, selector).await?;
-        let balance = |asset: &Asset| in_books.get(&asset.to_string()).copied();
-        let row = |asset: &Asset| {
-            let round = |amount| Rounded::balance(document, (wallet.chain, *asset), amount);
-            (display::asset(document, wallet.chain, *asset), balance(asset).map(round))
+        let row = |asset: Asset| {
+            let round = |amount| Rounded::balance(document, (sender.chain, asset), amount);
+            (display::asset(document, sender.chain, asset), sender.of(asset).map(round))
         };
 
-        let tokens = needed.keys().filter(|asset| **asset != Asset::Native).take(TOKENS);
+        let tokens = paid_amounts(payment).into_keys().filter(|asset| *asset != Asset::Native);
         Ok(Some(Self {
-            balances: tokens.chain([&Asset::Native]).map(row).collect(),
-            has_shortfall: needed.iter().any(|(asset, amount)| {
-                balance(asset).unwrap_or_default().saturating_sub((*amount).into()).is_negative()
-            }),
-            time: Time::at(progress.block_ms),
-            silent_since: books::silent_since(&status),
+            balances: tokens.take(TOKENS).chain([Asset::Native]).map(row).collect(),
+            has_shortfall: sender.lacks(payment),
+            time: sender.time,
+            silent_since: sender.silent_since,
         }))
     }
 }

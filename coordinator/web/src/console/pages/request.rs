@@ -1,5 +1,7 @@
 //! The page of one request: its content, its status, and the buttons to approve or reject it.
 
+mod notes;
+
 use std::{slice, sync::Arc};
 
 use askama::Template;
@@ -14,6 +16,7 @@ use quorate_proto::{
     v1::{self, TransferClosing},
 };
 
+use self::notes::Note;
 use super::{
     budgets::BudgetRow,
     funds::Funds,
@@ -40,7 +43,10 @@ struct Page<'a> {
     t: Text,
     review: &'a Review,
     state: Mark,
+    notes: Vec<Note>,
     why: Vec<Fact>,
+    /// Whether `why` says what it waits for.
+    is_waiting: bool,
     votes: Vec<Vote<'a>>,
     inherited_approvers: Option<String>,
     progress: Option<Progress>,
@@ -123,12 +129,16 @@ fn transfers_of(payload: Option<&Payload>) -> Vec<String> {
     }
 }
 
-/// Returns the reason and the conflict key of a transfer whose outcome is unknown; else nothing.
+/// Returns the reason and the conflict key of a transfer whose outcome is unknown, and the nodes'
+/// commitments for one that has failed; else nothing.
 async fn closing_of(
     visit: &Visit,
     transfer: Option<&v1::TransferStatus>,
 ) -> Result<TransferClosing, v1::Failure> {
-    let Some(transfer) = transfer.filter(|transfer| transfer.is(TransferState::Unknown)) else {
+    let has_closing = |transfer: &&v1::TransferStatus| {
+        transfer.is(TransferState::Unknown) || transfer.is(TransferState::Failed)
+    };
+    let Some(transfer) = transfer.filter(has_closing) else {
         return Ok(TransferClosing::default());
     };
     let transfer_id = transfer.transfer_id.clone();
@@ -181,25 +191,36 @@ impl Stage {
 
 /// The limits, budgets, funds and earlier payments that help to judge a waiting request.
 #[derive(Default)]
-struct Context {
+pub(super) struct Context {
+    pub(super) notes: Vec<Note>,
     limits: Vec<LimitUsage>,
     budgets: Vec<v1::BudgetStatus>,
-    funds: Option<Funds>,
-    history: Option<RecipientHistory>,
+    pub(super) funds: Option<Funds>,
+    pub(super) history: Option<RecipientHistory>,
 }
 
 impl Context {
-    async fn load(visit: &Visit, record: &Record, review: &Review) -> Result<Self, v1::Failure> {
+    /// The review must have its recipient warnings.
+    pub(super) async fn load(
+        visit: &Visit,
+        record: &Record,
+        review: &Review,
+    ) -> Result<Self, v1::Failure> {
         let used = visit.calls.limits_used(record).await?;
         let budgets = visit.calls.budgets(Some(record.id)).await?.budgets;
-        let mut context = Self { budgets, ..Self::default() };
+        let t = visit.guest.t;
+        let notes = Vec::from_iter(Note::budget(visit, record, review, &budgets));
+        let mut context = Self { notes, budgets, ..Self::default() };
         let Some(payment) = &review.payment else { return Ok(context) };
 
-        context.limits = limit_usage::rows(visit.guest.t, visit.document(), payment, &used);
+        context.limits = limit_usage::rows(t, visit.document(), payment, &used);
         // Beside a retry, "no payment found" would read as evidence that its transfer is unpaid.
         if review.retry().is_none() {
             context.funds = Funds::load(visit, &review.selector, payment).await?;
             context.history = RecipientHistory::load(visit, payment).await?;
+        }
+        if context.funds.as_ref().is_some_and(|funds| funds.has_shortfall) {
+            context.notes.push(Note::shortfall(t));
         }
         Ok(context)
     }
@@ -227,11 +248,17 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     if may_reject {
         recipient_warnings::add_to(&visit, slice::from_mut(&mut review)).await;
     }
-    let Context { limits, budgets, funds, history } = match stage {
+    let Context { mut notes, limits, budgets, funds, history } = match stage {
         Stage::Waiting => Context::load(&visit, &record, &review).await?,
         Stage::Paying | Stage::Closed => Context::default(),
     };
     let closing = closing_of(&visit, transfer).await?;
+    notes.extend(Note::ending(t, visit.document(), &record, transfer, &closing));
+    let may_be_paid = transfer.is_some_and(|transfer| {
+        !transfer.is(TransferState::Void) && !transfer.is(TransferState::Failed)
+    });
+    let has_ended =
+        transfer.is_none_or(|transfer| transfer.state().is_some_and(TransferState::is_terminal));
 
     let mut why = votes::explain(t, &record, transfer.is_none() && !is_retry, &budgets);
     if !is_asked && votes::is_missing(&record, &visit.me.person) {
@@ -246,8 +273,10 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         t,
         review: &review,
         state: transfer_status::mark(t, state, transfer),
+        notes,
         why,
-        votes: votes::latest(t, &record),
+        is_waiting: stage == Stage::Waiting,
+        votes: votes::latest(t, &record, may_be_paid),
         inherited_approvers: payment.and_then(|payment| inherited_approvers(t, payment)),
         progress: transfer
             .and_then(|transfer| Progress::new(t, visit.document(), transfer, &closing)),
@@ -260,8 +289,12 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         transfers: transfers_of(review.payload.as_ref()),
         versions: payment.map(|payment| versions::rows(&visit, payment)).unwrap_or_default(),
         conflicts: payment.map(|payment| payment.conflicts_with.as_slice()).unwrap_or_default(),
-        // A signed transaction can be paid after its transfer has expired.
-        times: if stage == Stage::Paying { Vec::new() } else { times(t, &record) },
+        // A signed transaction can be paid after its transfer has expired or stopped.
+        times: match stage {
+            Stage::Waiting => times(t, &record),
+            Stage::Closed if has_ended => times(t, &record),
+            Stage::Paying | Stage::Closed => Vec::new(),
+        },
         budgets: budgets.iter().map(|budget| BudgetRow::new(t, budget)).collect(),
         expiry: Time::at(deadline_ms(&record)),
         limits,

@@ -1,7 +1,8 @@
 //! The votes on a request, and the reasons why it waits or has ended.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use quorate_coordinator_engine::intake::hold::is_hold;
 use quorate_coordinator_store::{state::State, store::Record};
 use quorate_policy::evaluate::Code;
 use quorate_proto::v1::{self, BudgetStatus};
@@ -33,8 +34,8 @@ pub(super) fn is_missing(record: &Record, person: &String) -> bool {
     missing_groups(record).iter().any(|need| need.candidates.contains(person))
 }
 
-/// Returns each person's latest vote.
-pub(super) fn latest(t: Text, record: &Record) -> Vec<Vote<'_>> {
+/// Returns each person's latest vote. `may_be_paid` is for a transfer that a rejection has not ended.
+pub(super) fn latest(t: Text, record: &Record, may_be_paid: bool) -> Vec<Vote<'_>> {
     let reasons = record.approvals.iter().filter_map(|statement| rejection::reason_of(statement));
     let mut reasons = BTreeMap::from_iter(reasons);
 
@@ -44,6 +45,9 @@ pub(super) fn latest(t: Text, record: &Record) -> Vec<Vote<'_>> {
         let (tone, key, reason) = match vote.decision.as_str() {
             "approve" if is_missing(record, person) => (Tone::Calm, "request.void", None),
             "approve" => (Tone::Good, "request.approved", None),
+            "reject" if may_be_paid => {
+                (Tone::Wait, "request.asked_to_stop", reasons.remove(person))
+            }
             "reject" => (Tone::Bad, "request.rejected", reasons.remove(person)),
             _ => continue,
         };
@@ -66,19 +70,8 @@ pub(super) fn explain(
         return vec![Fact::new(signed_by, t.say("request.broadcast"))];
     }
 
-    // These lines replace the budgets' own reasons, unless those say why nobody can approve.
     let groups = missing_groups(record);
-    let mut exceeded = BTreeSet::new();
-    for budget in budgets {
-        if budget.is_exceeded && !budget.is_hard_cap && !groups.is_empty() {
-            exceeded.insert(budget.budget.as_str());
-        }
-    }
     let mut facts = Vec::new();
-    for id in &exceeded {
-        facts.push(Fact::new(t.one("budget.exceeds", id), t.say("budget.exceeds_lead")));
-    }
-
     for need in groups {
         let progress = t.fill("request.progress", &[&need.have, &need.min, &need.group]);
         facts.push(Fact::new(progress, display::candidates(t, &need.candidates)));
@@ -87,11 +80,16 @@ pub(super) fn explain(
     let has_void_vote = status.approvals.iter().any(|vote| is_missing(record, &vote.person));
     for reason in &status.reasons {
         let is = |code: Code| reason.code == code.as_str();
+        // The page's notes explain budgets, holds and rejections.
+        let is_budget =
+            budgets.iter().any(|bound| bound.is_exceeded && bound.budget == reason.rule);
         let is_shown_above = is(Code::ApprovalsMissing)
-            || (is(Code::Limit) && exceeded.contains(reason.rule.as_str()));
+            || is(Code::Rejected)
+            || is_hold(reason)
+            || (is(Code::Limit) && is_budget);
         let is_outdated = is(Code::ApprovalIgnored) && !has_void_vote;
         // For these codes the page already shows the details in the reader's language.
-        let has_translation = is(Code::Delay) || is(Code::Rejected) || is(Code::Frozen);
+        let has_translation = is(Code::Delay) || is(Code::Frozen);
         let detail = if has_translation { "" } else { &reason.message };
         if is_from_gate(reason) {
             facts.push(Fact::new(t.say("request.gate"), detail));
