@@ -10,7 +10,7 @@ use quorate_policy::{
 };
 
 use crate::{
-    Draft, EditError, HolderKey,
+    Caution, Draft, EditError, HolderKey,
     editor::Editor,
     error::printable,
     listed, quorums,
@@ -198,12 +198,29 @@ impl Removal {
                 editor.remove(editor.root().key(array), name.as_str())
             }
         })?;
-        edited.notes.push(format!(
-            "the key stays valid until this change takes effect; to disable it now, run `quorate suspend {name} {}`",
-            credential.unwrap_or("CREDENTIAL")
-        ));
+        edited.cautions.push(Caution::ValidUntilInForce {
+            holder: name.clone(),
+            credential: self.credential.clone(),
+        });
         Ok(edited)
     }
+}
+
+/// Returns the draft without the rules and budgets that name the holder as their only initiator.
+/// They apply to nobody else, and a [`Removal`] of the holder is refused while they exist.
+///
+/// # Errors
+/// The document's layout cannot be edited.
+pub fn remove_own_rules(draft: &Draft, holder: &PrincipalId) -> Result<Draft, EditError> {
+    let only_holder = BTreeSet::from([holder.clone()]);
+    draft.edit(|editor| {
+        for keys in rule_keys(&draft.document) {
+            if keys.initiator_group.is_none() && keys.initiators == Some(&only_holder) {
+                editor.remove(editor.root().key(keys.part), keys.id.as_str())?;
+            }
+        }
+        Ok(())
+    })
 }
 
 /// Checks that the holder has this credential and another one.

@@ -8,7 +8,7 @@ use quorate_policy::{
 };
 
 use crate::{
-    Draft, EditError, Spending,
+    Cause, Caution, Draft, EditError, Spending, TokenGap,
     editor::Editor,
     error::printable,
     grants::{self, includes},
@@ -55,6 +55,7 @@ impl NewToken {
             return Units::of_chain(document, chain).asset_named(&self.name).map_err(|_| {
                 let name = printable(&self.name);
                 EditError::usage(format_args!("the policy has no token {name} on {chain}"))
+                    .because(Cause::UnknownToken)
                     .hint("pass --token and --decimals")
             });
         };
@@ -114,7 +115,7 @@ impl NewToken {
         })?;
         self.spending.check_edit(&draft.document, &edited.document, &wallet.id)?;
 
-        edited.notes.extend(self.notes(document, wallet, model, asset));
+        edited.cautions.extend(self.cautions(document, wallet, model, asset));
         Ok(edited)
     }
 
@@ -133,7 +134,10 @@ impl NewToken {
         }
         let message =
             format!("the policy names this token {}, with {} decimals", known.name, known.decimals);
-        Err(EditError::conflict(message).hint("use that name, without --token and --decimals"))
+        let cause = Cause::TokenNamed { name: known.name.clone(), decimals: known.decimals };
+        Err(EditError::conflict(message)
+            .because(cause)
+            .hint("use that name, without --token and --decimals"))
     }
 
     fn check_is_new(
@@ -149,7 +153,9 @@ impl NewToken {
         let Some(rule) = existing else { return Ok(()) };
         let message =
             format!("wallet {} already pays {}, under rule {}", wallet.id, self.name, rule.id);
-        Err(EditError::conflict(message).hint("`quorate wallet limit set` changes its limit"))
+        Err(EditError::conflict(message)
+            .because(Cause::TokenAlreadyPaid)
+            .hint("`quorate wallet limit set` changes its limit"))
     }
 
     /// Returns the rule for the wallet's coin payments that the token's rule copies.
@@ -185,6 +191,7 @@ impl NewToken {
             listed(rules.iter().map(|rule| &rule.id))
         );
         Err(EditError::usage(message)
+            .because(Cause::UnclearRule)
             .hint("name one of them with --like, or write the rule with `quorate policy edit`"))
     }
 
@@ -243,33 +250,33 @@ impl NewToken {
     }
 
     /// Says whom the token can be paid to, and which rules treat it differently from the coin.
-    fn notes(
+    fn cautions(
         &self,
         document: &Document,
         wallet: &Wallet,
         model: &Rule,
         asset: Asset,
-    ) -> Vec<String> {
-        let name = &self.name;
-        let mut notes = Vec::new();
+    ) -> Vec<Caution> {
+        let token = &self.name;
+        let under = |rule: &Rule, gap| Caution::TokenUnderRule {
+            rule: rule.id.clone(),
+            token: token.clone(),
+            gap,
+        };
+
+        let mut cautions = Vec::new();
         if let Some(list) = document.list_of(model) {
-            notes.push(format!(
-                "each entry of list {0} names its assets; once this change is in force, add the token's recipients with `quorate address add ADDRESS --list {0} --asset {name}`",
-                list.id
-            ));
+            cautions.push(Caution::UnlistedToken { list: list.id.clone(), token: token.clone() });
         }
         if model.matches.to == Destinations::Any {
-            notes.push(self.spending.any_recipient_note(&wallet.id));
+            cautions.push(self.spending.any_recipient_caution(&wallet.id));
         }
 
         let for_any_amount =
             || grants::rules_of(document, wallet).filter(|rule| rule.matches.amount_over.is_none());
         for rule in for_any_amount() {
             if rule.id != model.id && grants::moves(rule, wallet, asset) {
-                notes.push(format!(
-                    "rule {} already matches {name}; the new limit applies only where the new rule matches too",
-                    rule.id
-                ));
+                cautions.push(under(rule, TokenGap::AlreadyAllowed));
             }
         }
 
@@ -284,16 +291,9 @@ impl NewToken {
                 && !matches_asset(rule, asset)
         });
         for rule in not_copied {
-            let id = &rule.id;
-            notes.push(if grants::is_for_sweeps(document, rule, wallet) {
-                format!(
-                    "rule {id} and its conditions do not cover {name}; if it is a sweeper's, run `quorate relayer add` with its fragment again, and give it a threshold for {name}"
-                )
-            } else {
-                format!(
-                    "the approvals, delay and limits of rule {id} apply to the coin, but not to {name}"
-                )
-            });
+            let is_for_sweeps = grants::is_for_sweeps(document, rule, wallet);
+            let gap = if is_for_sweeps { TokenGap::NotSwept } else { TokenGap::NoConditions };
+            cautions.push(under(rule, gap));
         }
 
         for rule in document.rules() {
@@ -303,10 +303,10 @@ impl NewToken {
                 && matches_asset(rule, Asset::Native)
                 && !matches_asset(rule, asset)
             {
-                notes.push(format!("deny rule {} stops the coin, but not {name}", rule.id));
+                cautions.push(under(rule, TokenGap::NotDenied));
             }
         }
-        notes
+        cautions
     }
 }
 

@@ -10,7 +10,7 @@ use quorate_policy::{
 };
 
 use crate::{
-    EditError, listed, quorums,
+    Cause, EditError, listed, quorums,
     render::{NewTable, array, string},
 };
 
@@ -39,6 +39,7 @@ impl ApprovalTerms {
             (None, &[only]) => Ok(only),
             (None, _) => {
                 Err(EditError::usage("the policy has several groups, so --group is required")
+                    .because(Cause::UnclearGroup)
                     .hint(format_args!("its groups are: {}", listed(&groups))))
             }
         }

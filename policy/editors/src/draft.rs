@@ -5,11 +5,11 @@ use quorate_policy::{
     document::{CURRENT_SCHEMA, Document, DocumentError, PolicyHash, Wallet},
     governance::check_current_schema,
     id::WalletId,
-    lint::budgets::lint_budgets,
+    lint::budgets::{BudgetFinding, budget_findings},
 };
 
 use crate::{
-    EditError,
+    Cause, Caution, EditError,
     editor::{self, Editor},
     listed,
     render::NewTable,
@@ -22,6 +22,8 @@ pub struct Draft {
     pub(crate) document: Document,
     /// Notes for the author about the edits so far, one sentence each.
     pub notes: Vec<String>,
+    /// Further notes, from the edits that the console offers too.
+    pub cautions: Vec<Caution>,
 }
 
 impl Draft {
@@ -31,7 +33,7 @@ impl Draft {
     /// The text is not a valid policy.
     pub fn parse(text: String) -> Result<Self, DocumentError> {
         let document = Document::parse(text.as_bytes())?;
-        Ok(Self { text, document, notes: Vec::new() })
+        Ok(Self { text, document, notes: Vec::new(), cautions: Vec::new() })
     }
 
     /// Starts the version that follows a policy.
@@ -93,11 +95,11 @@ impl Draft {
     /// Returns the warnings that the edits since `original` have caused. A new wallet or token
     /// falls under existing budgets, which may be unable to measure it.
     #[must_use]
-    pub fn warnings(&self, original: &Self) -> Vec<String> {
-        let known = lint_budgets(&original.document);
-        let mut findings = lint_budgets(&self.document);
+    pub fn warnings(&self, original: &Self) -> Vec<BudgetFinding> {
+        let known = budget_findings(&original.document);
+        let mut findings = budget_findings(&self.document);
         findings.retain(|finding| !known.contains(finding));
-        findings.iter().map(ToString::to_string).collect()
+        findings
     }
 
     /// Refuses an older schema. For edits that always loosen, and may write keys that it lacks.
@@ -113,7 +115,7 @@ impl Draft {
         let change = if self.is_first() { "a first policy" } else { "a loosening" };
         let message =
             format!("the policy has schema {schema}, and {change} needs schema {CURRENT_SCHEMA}");
-        EditError::conflict(message).hint(
+        EditError::conflict(message).because(Cause::OldSchema).hint(
             "run `quorate policy upgrade` first; pass --draft FILE to both commands to make one version of both changes",
         )
     }
@@ -124,7 +126,11 @@ impl Draft {
         edit: impl FnOnce(&mut Editor<'_>) -> Result<(), EditError>,
     ) -> Result<Self, EditError> {
         let text = editor::apply(&self.text, Box::new(edit))?;
-        Ok(Self { notes: self.notes.clone(), ..Self::parse(text)? })
+        Ok(Self {
+            notes: self.notes.clone(),
+            cautions: self.cautions.clone(),
+            ..Self::parse(text)?
+        })
     }
 
     /// Returns the draft with these tables at the end of a top-level array.

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use toml_edit::{Array, Item, Table, Value};
+use toml_edit::{Array, Item, Table, TableLike, Value};
 
 use crate::{
     EditError, ErrorKind,
@@ -40,6 +40,12 @@ impl<'t> Cursor<'t> {
 
     pub(crate) const fn exists(self) -> bool {
         self.0.is_some()
+    }
+
+    /// Returns the keys of a table.
+    pub(crate) fn keys(self) -> impl Iterator<Item = &'t str> {
+        let table = self.0.and_then(Item::as_table_like);
+        table.into_iter().flat_map(TableLike::iter).map(|(key, _)| key)
     }
 
     /// Returns the entries of an array.

@@ -2,7 +2,10 @@
 
 use std::fmt::Display;
 
-use quorate_policy::{document::DocumentError, id::WalletId};
+use quorate_policy::{
+    document::{DocumentError, Requirement, units::written::UnitError},
+    id::{RuleId, WalletId},
+};
 
 /// The reason why an edit was not made.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -14,6 +17,40 @@ pub struct EditError {
     pub message: String,
     /// The suggested next step, in the CLI's commands and flags.
     pub hint: Option<String>,
+    /// The problem as a value, if a person at a form can run into it.
+    pub cause: Option<Cause>,
+}
+
+/// The problem behind an [`EditError`], for an interface with its own wording.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The amount has more decimals than its asset, which has this many.
+    TooManyDecimals(u8),
+    /// The approval threshold exceeds the daily limit.
+    ThresholdAboveLimit,
+    /// The author must choose the rule to change or to copy.
+    UnclearRule,
+    /// The author must choose the group that approves.
+    UnclearGroup,
+    /// The policy does not name the token, so its contract and decimals are needed.
+    UnknownToken,
+    /// The policy has another symbol or other decimals for the token.
+    TokenNamed {
+        /// The policy's symbol.
+        name: String,
+        /// The policy's decimals.
+        decimals: u8,
+    },
+    /// The wallet already pays the token.
+    TokenAlreadyPaid,
+    /// These rules would allow more, outside the new limit.
+    Bypass(Vec<RuleId>),
+    /// A group would have too few members who can sign.
+    UnmetQuorum(Requirement),
+    /// Too few governors would have a key that is not a passkey.
+    TooFewKeys,
+    /// The policy must be upgraded first.
+    OldSchema,
 }
 
 /// The class of an [`EditError`].
@@ -33,7 +70,7 @@ pub enum ErrorKind {
 
 impl EditError {
     pub(crate) fn new(kind: ErrorKind, message: impl Display) -> Self {
-        Self { kind, message: message.to_string(), hint: None }
+        Self { kind, message: message.to_string(), hint: None, cause: None }
     }
 
     pub(crate) fn invalid(message: impl Display) -> Self {
@@ -52,6 +89,20 @@ impl EditError {
         Self { hint: Some(hint.to_string()), ..self }
     }
 
+    pub(crate) fn because(self, cause: Cause) -> Self {
+        Self { cause: Some(cause), ..self }
+    }
+
+    /// Describes an amount that cannot be converted to base units.
+    pub(crate) fn of_amount(message: impl Display, error: &UnitError) -> Self {
+        match error {
+            UnitError::TooManyDecimals { decimals, .. } => {
+                Self::invalid(message).because(Cause::TooManyDecimals(*decimals))
+            }
+            _ => Self::invalid(message),
+        }
+    }
+
     /// Describes an edited document that is invalid. `key_hint` is for a policy in which too few
     /// governors have a key that is not a passkey.
     pub(crate) fn invalid_result(error: &DocumentError, key_hint: &str) -> Self {
@@ -60,10 +111,13 @@ impl EditError {
         let problems = problems.map(|problem| format!("{}: {}", problem.path, problem.message));
         let problems = Vec::from_iter(problems).join("; ");
 
-        let lacks_keys =
-            error.problems.iter().any(|problem| problem.message.contains("not a passkey"));
-        let hint = if lacks_keys { key_hint } else { "nothing was changed; correct the arguments" };
-        Self::invalid(format_args!("the changed policy would be invalid: {problems}")).hint(hint)
+        let refusal =
+            Self::invalid(format_args!("the changed policy would be invalid: {problems}"));
+        if error.problems.iter().any(|problem| problem.message.contains("not a passkey")) {
+            refusal.hint(key_hint).because(Cause::TooFewKeys)
+        } else {
+            refusal.hint("nothing was changed; correct the arguments")
+        }
     }
 }
 

@@ -4,6 +4,8 @@
 //! and returns another with notes for the author. Comments and layout are kept, and edits can be
 //! chained. [`Draft::check_schema`] and [`Draft::warnings`] then judge all of them together.
 //!
+//! Messages name the CLI's commands and flags. The console words a [`Cause`] or a [`Caution`] itself.
+//!
 //! The crate uses no file, socket or clock, and prints nothing. The caller looks up what only the
 //! cluster knows, such as a key's id or a wallet's main address, and passes it in.
 //!
@@ -13,6 +15,8 @@
 //! | [`wallet`] | adds a wallet with its rules and address list |
 //! | [`asset`] | lets a wallet pay a token |
 //! | [`limit`] | sets a wallet's spending limit |
+//! | [`threshold`] | sets the amount above which a rule requires approvals, and their number |
+//! | [`budget`] | adds a budget; sets its bounds; sets a price |
 //! | [`hours`] | sets or removes a rule's working hours |
 //! | [`vault`] | names or removes a wallet's cold storage |
 //! | [`service`] | adds relayers, observers, watchers and sweepers |
@@ -37,6 +41,8 @@
 pub mod acknowledgements;
 pub mod approver;
 pub mod asset;
+pub mod budget;
+mod caution;
 mod conditions;
 mod draft;
 mod editor;
@@ -53,15 +59,17 @@ pub mod service;
 mod spending;
 #[cfg(test)]
 mod tests;
+pub mod threshold;
 pub mod upgrade;
 pub mod vault;
 pub mod wallet;
 mod widening;
 
 pub use self::{
+    caution::{Caution, TokenGap},
     conditions::ApprovalTerms,
     draft::{Draft, check_successor},
-    error::{EditError, ErrorKind, listed},
+    error::{Cause, EditError, ErrorKind, listed},
     public_key::HolderKey,
-    spending::Spending,
+    spending::{Spending, typed_amount},
 };

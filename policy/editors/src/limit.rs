@@ -14,11 +14,9 @@ use quorate_policy::{
 };
 
 use crate::{
-    Draft, EditError, editor::Editor, grants, listed, render::string,
+    Cause, Caution, Draft, EditError, editor::Editor, grants, listed, render::string,
     service::rules::transaction_allowance, spending::amount_limit, wallet::coin,
 };
-
-const CHOOSE_RULES: &str = "name the rules to change with --rule";
 
 /// A new value for a wallet's spending limit.
 #[derive(Clone, Debug)]
@@ -47,7 +45,7 @@ impl NewLimit {
         let units = Units::of_chain(document, wallet.chain);
         let (asset, max) = units.resolve(&self.amount, self.asset).map_err(|error| EditError {
             hint: coin::unknown_symbol_hint(document, wallet.chain, &self.amount),
-            ..EditError::invalid(error)
+            ..EditError::of_amount(&error, &error)
         })?;
         let limit = WalletLimit { wallet, window: self.window, asset, max };
 
@@ -60,7 +58,7 @@ impl NewLimit {
         let mut edited = draft
             .edit(|editor| rules.iter().try_for_each(|rule| limit.write(editor, rule, &written)))?;
 
-        edited.notes.extend(limit.notes(&edited.document));
+        edited.cautions.extend(limit.cautions(&edited.document));
         Ok(edited)
     }
 
@@ -143,7 +141,7 @@ impl WalletLimit<'_> {
         }
         if let Some(rule) = rules.iter().find(|rule| is_shared(rule)) {
             let message = format!("rule {} is not only for wallet {}", rule.id, wallet.id);
-            return Err(EditError::conflict(message).hint(CHOOSE_RULES));
+            return Err(unclear_rules(&message));
         }
 
         // A low limit without approvals and a high one with them must not both become the high one.
@@ -151,7 +149,7 @@ impl WalletLimit<'_> {
         let old_values = BTreeSet::from_iter(limits.filter_map(|limit| self.replaced_max(limit)));
         if old_values.len() > 1 && old_values.iter().any(|old| *old < self.max) {
             let message = format!("rules {} have different values for this limit", ids(&rules));
-            return Err(EditError::conflict(message).hint(CHOOSE_RULES));
+            return Err(unclear_rules(&message));
         }
 
         let old_for_payments = old_values.last().copied();
@@ -178,7 +176,7 @@ impl WalletLimit<'_> {
             "cannot tell which of the rules {} are for payments, and which for sweeps",
             ids(&moving)
         );
-        Err(EditError::conflict(message).hint(CHOOSE_RULES))
+        Err(unclear_rules(&message))
     }
 
     /// Returns whether a rule for gas or sweeps gets the limit too.
@@ -231,20 +229,17 @@ impl WalletLimit<'_> {
 
     /// Names the rules under which the wallet can spend more than the new limit, and those for gas
     /// and sweeps that payments can now stop.
-    fn notes(&self, document: &Document) -> Vec<String> {
+    fn cautions(&self, document: &Document) -> Vec<Caution> {
         let wallet = self.wallet;
         let (enforcing, others): (Vec<&Rule>, Vec<&Rule>) = grants::rules_of(document, wallet)
             .partition(|rule| self.value_in(rule).is_some_and(|value| value <= self.max));
 
-        let mut notes = Vec::new();
+        let mut cautions = Vec::new();
         for rule in others {
             let is_covered =
                 enforcing.iter().any(|wide| grants::covers(wide, rule, wallet, self.asset));
             if self.is_moved_by(rule) && !is_covered && !grants::is_for_top_ups(document, rule) {
-                notes.push(format!(
-                    "payments under rule {0} are not bound by this limit; to bind them, add --rule {0}",
-                    rule.id
-                ));
+                cautions.push(Caution::UnboundRule(rule.id.clone()));
             }
         }
 
@@ -253,14 +248,17 @@ impl WalletLimit<'_> {
             let is_for_service = grants::is_for_top_ups(document, rule)
                 || grants::is_for_sweeps(document, rule, wallet);
             if counts_fees && is_for_service && self.value_in(rule) < Some(self.max) {
-                notes.push(format!(
-                    "rule {0} has a lower limit, which other payments also use up; if it is for gas or sweeps, add --rule {0}",
-                    rule.id
-                ));
+                cautions.push(Caution::LowerServiceLimit(rule.id.clone()));
             }
         }
-        notes
+        cautions
     }
+}
+
+fn unclear_rules(message: &str) -> EditError {
+    EditError::conflict(message)
+        .because(Cause::UnclearRule)
+        .hint("name the rules to change with --rule")
 }
 
 /// Returns whether the rule is for more than one wallet.

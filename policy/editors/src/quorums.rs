@@ -9,7 +9,7 @@ use quorate_policy::{
     statement::MACHINE_CREDENTIAL,
 };
 
-use crate::{EditError, listed};
+use crate::{Cause, EditError, listed};
 
 /// Tells from the names of a holder and a credential whether the credential can sign.
 type IsUsable<'a> = &'a dyn Fn(&str, &str) -> bool;
@@ -122,25 +122,34 @@ pub(crate) fn check_removal(
         if let Some(shortfall) = quorum.shortfall(document, is_usable_after)
             && quorum.shortfall(document, is_usable_before).as_ref() != Some(&shortfall)
         {
-            shortfalls.push(shortfall);
+            shortfalls.push((quorum.requirement, shortfall));
         }
     }
     refuse(&shortfalls)
 }
 
-/// Refuses an edit that adds a quorum that cannot be met.
+/// Refuses an edit that adds or raises a quorum that then cannot be met.
 pub(crate) fn check_added(before: &Document, after: &Document) -> Result<(), EditError> {
-    let known = BTreeSet::from_iter(quorums(before).into_iter().map(|quorum| quorum.purpose));
-    let added = quorums(after).into_iter().filter(|quorum| !known.contains(&quorum.purpose));
-    refuse(&Vec::from_iter(added.filter_map(|quorum| quorum.shortfall(after, &|_, _| true))))
+    let old = quorums(before);
+    let known = BTreeSet::from_iter(old.iter().map(|quorum| (&quorum.purpose, quorum.requirement)));
+
+    let mut shortfalls = Vec::new();
+    for quorum in &quorums(after) {
+        if !known.contains(&(&quorum.purpose, quorum.requirement))
+            && let Some(shortfall) = quorum.shortfall(after, &|_, _| true)
+        {
+            shortfalls.push((quorum.requirement, shortfall));
+        }
+    }
+    refuse(&shortfalls)
 }
 
-fn refuse(shortfalls: &[String]) -> Result<(), EditError> {
-    if shortfalls.is_empty() {
-        return Ok(());
-    }
-    let message = format!("a quorum could not be met: {}", listed(shortfalls));
-    Err(EditError::conflict(message).hint(
+/// Refuses if there are requirements that cannot be met, each with its description.
+fn refuse(shortfalls: &[(&Requirement, String)]) -> Result<(), EditError> {
+    let Some(&(first, _)) = shortfalls.first() else { return Ok(()) };
+    let descriptions = listed(shortfalls.iter().map(|(_, description)| description));
+    let message = format!("a quorum could not be met: {descriptions}");
+    Err(EditError::conflict(message).because(Cause::UnmetQuorum(first.clone())).hint(
         "add another approver first, or require fewer; --draft FILE combines several changes in one version",
     ))
 }

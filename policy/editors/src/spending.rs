@@ -6,14 +6,17 @@ use quorate_policy::{
     chain::Asset,
     document::{
         Document, Limit, Rule, Scope,
-        units::{Units, written::WrittenAmount},
+        units::{
+            Units,
+            written::{UnitError, WrittenAmount},
+        },
     },
     id::WalletId,
     time::Period,
 };
 
 use crate::{
-    ApprovalTerms, EditError,
+    ApprovalTerms, Cause, Caution, EditError,
     conditions::{Conditions, DAY},
     quorums,
     render::{NewTable, array, string},
@@ -35,11 +38,12 @@ pub struct Spending {
 
 impl Spending {
     /// States the risk of rules that pay any address.
-    pub(crate) fn any_recipient_note(&self, wallet: &WalletId) -> String {
-        format!(
-            "wallet {wallet} pays any address: a stolen initiator key can take {} a day without approval, in payments of up to {}",
-            self.daily_limit, self.approve_above
-        )
+    pub(crate) fn any_recipient_caution(&self, wallet: &WalletId) -> Caution {
+        Caution::AnyRecipient {
+            wallet: wallet.clone(),
+            daily_limit: self.daily_limit.clone(),
+            approve_above: self.approve_above.clone(),
+        }
     }
 
     /// Checks that the edit allows no more than its new rules do, and that their quorums can be met.
@@ -54,6 +58,18 @@ impl Spending {
         }
         quorums::check_added(before, after)
     }
+}
+
+/// Parses an amount that a person typed for a policy. Limits are round, and nobody writes 80 as
+/// `80,000`.
+///
+/// # Errors
+/// The text is no amount, or its number has two readings.
+pub fn typed_amount(text: &str) -> Result<WrittenAmount, UnitError> {
+    if !text.contains(",000 ") {
+        WrittenAmount::check_typed(text)?;
+    }
+    WrittenAmount::parse(text)
 }
 
 /// Converts an amount to base units. A plain number is refused if the asset has a unit, because
@@ -72,7 +88,7 @@ pub(crate) fn resolve(
     }
     match units.resolve(written, Some(asset)) {
         Ok((_, amount)) => Ok(amount),
-        Err(error) => Err(EditError::invalid(format_args!("{flag}: {error}"))),
+        Err(error) => Err(EditError::of_amount(format_args!("{flag}: {error}"), &error)),
     }
 }
 
@@ -137,9 +153,9 @@ impl Payments<'_> {
         if approve_above > daily_limit {
             let message =
                 "--approve-above exceeds --daily-limit, so no payment would need approval";
-            return Err(
-                EditError::invalid(message).hint("check that the two amounts are not swapped")
-            );
+            return Err(EditError::invalid(message)
+                .because(Cause::ThresholdAboveLimit)
+                .hint("check that the two amounts are not swapped"));
         }
 
         // Token transfers pay fees and rent in the coin, so the coin's limits must apply to them.

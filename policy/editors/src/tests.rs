@@ -11,13 +11,15 @@ use quorate_policy::{
 };
 
 use crate::{
-    ApprovalTerms, Draft, EditError, ErrorKind, HolderKey, Spending,
+    ApprovalTerms, Cause, Draft, EditError, ErrorKind, HolderKey, Spending,
     approver::{NewKey, Removal, Suspension},
     asset::{NewToken, TokenContract},
+    budget::NewPrice,
     conditions::DAY,
     import_abi::{AbiImport, ContractFile},
     limit::NewLimit,
     service::{NamedKey, NewServices, Role, Service},
+    threshold::NewThreshold,
     wallet::{Children, NewWallet, PaymentTerms, Purpose, RecipientList},
 };
 
@@ -173,11 +175,42 @@ fn a_new_limit_changes_only_its_amount() {
     let edited = limit.apply(&draft).unwrap();
     assert_eq!(edited.text(), draft.text().replace("\"5 ETH\"", "\"8 ETH\""));
     assert_eq!(edited.notes, draft.notes);
+    assert_eq!(edited.cautions, []);
 
     limit.wallet = "cold".parse().unwrap();
     let error = limit.apply(&draft).unwrap_err();
     assert_eq!(error.kind, ErrorKind::Invalid);
     assert_eq!(error.hint.as_deref(), Some("its wallets are: hot"));
+}
+
+#[test]
+fn a_threshold_needs_its_unit_and_enough_approvers() {
+    let draft = with_wallet();
+    let apply = |above: &str, approvals| {
+        let above = Some(WrittenAmount::parse(above).unwrap());
+        NewThreshold { rule: "hot-large".parse().unwrap(), above, approvals }.apply(&draft)
+    };
+
+    let edited = apply("2 ETH", None).unwrap();
+    assert_eq!(edited.text(), draft.text().replace("\"1 ETH\"", "\"2 ETH\""));
+    assert_eq!(apply("2", None).unwrap_err().message, "--above 2 has no unit");
+    let cause = apply("2 ETH", Some(3)).unwrap_err().cause;
+    assert!(matches!(cause, Some(Cause::UnmetQuorum(asked)) if asked.min == 3));
+}
+
+#[test]
+fn a_price_replaces_its_entry_in_any_case_and_quotes_a_new_symbol() {
+    let token = format!(
+        "\n[[asset]]\nchain = 'ethereum:1'\nasset = 'erc20:{TOKEN}'\nname = 'USDC.e'\ndecimals = 6\n"
+    );
+    let text = [with_wallet().text(), &token, "\n[prices]\neth = '1 USD' # A ceiling.\n"].concat();
+
+    let mut draft = Draft::parse(text).unwrap();
+    for (symbol, price) in [("ETH", "9 USD"), ("USDC.E", "2 USD"), ("usdc.e", "3 USD")] {
+        let price = WrittenAmount::parse(price).unwrap();
+        draft = NewPrice { symbol: symbol.to_owned(), price }.apply(&draft).unwrap();
+    }
+    assert!(draft.text().ends_with("eth = \"9 USD\" # A ceiling.\n\"USDC.E\" = \"3 USD\"\n"));
 }
 
 #[test]

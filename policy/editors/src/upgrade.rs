@@ -89,7 +89,7 @@ impl Upgrade {
                 notes.push(format!("under schema {CURRENT_SCHEMA}, {meaning}"));
             }
         }
-        Ok(Draft { notes, ..upgraded })
+        Ok(Draft { notes, cautions: draft.cautions.clone(), ..upgraded })
     }
 }
 

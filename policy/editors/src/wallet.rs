@@ -239,7 +239,7 @@ impl NewWallet {
             Some(list) => format!(
                 "wallet {name} pays only addresses in list {list}; once this change is in force, add them with `quorate address add`"
             ),
-            None => spending.any_recipient_note(name),
+            None => spending.any_recipient_caution(name).to_string(),
         }];
 
         if let Some(bound) = plan.max_change_index {

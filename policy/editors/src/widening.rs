@@ -11,7 +11,7 @@ use quorate_policy::{
     id::WalletId,
 };
 
-use crate::{EditError, grants, listed};
+use crate::{Cause, EditError, grants, listed};
 
 /// Something that a rule lets a wallet pay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +57,7 @@ pub(crate) fn check(
 ) -> Result<(), EditError> {
     let limiting_rule = after.rules().get(before.rules().len());
     let mut widened = Vec::new();
+    let mut rules = Vec::new();
     for (old_rule, rule) in before.rules().iter().zip(after.rules()) {
         let mut seen = BTreeSet::new();
         for payer in after.wallets().values().filter(|payer| grants::is_for(rule, payer)) {
@@ -85,6 +86,7 @@ pub(crate) fn check(
                 Some((Grant::Asset(asset), _)) => asset.to_string(),
             };
             widened.push(format!("rule {} would let wallet {} pay {asset}", rule.id, payer.id));
+            rules.push(rule.id.clone());
             break;
         }
     }
@@ -93,7 +95,7 @@ pub(crate) fn check(
         return Ok(());
     }
     let message = format!("existing rules would bypass the new limit: {}", listed(widened));
-    Err(EditError::conflict(message).hint(
+    Err(EditError::conflict(message).because(Cause::Bypass(rules)).hint(
         "narrow those rules with `wallet`, `kind` or `asset` in `quorate policy edit`, or pass --widen-existing-rules",
     ))
 }

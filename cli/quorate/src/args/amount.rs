@@ -7,19 +7,12 @@ use quorate_policy::{
         written::{UnitError, WrittenAmount},
     },
 };
+pub(super) use quorate_policy_editors::typed_amount as for_policy;
 
 /// Accepts an amount whose number has one reading. Its unit is resolved later, by the policy.
 pub(super) fn typed(text: &str) -> Result<String, UnitError> {
     WrittenAmount::check_typed(text)?;
     Ok(text.to_owned())
-}
-
-/// Parses an amount for a policy. Limits are round, and nobody writes 80 as `80,000`.
-pub(super) fn for_policy(text: &str) -> Result<WrittenAmount, UnitError> {
-    if !text.contains(",000 ") {
-        WrittenAmount::check_typed(text)?;
-    }
-    WrittenAmount::parse(text)
 }
 
 /// Converts an amount of SOL, the only asset that `--to` transfers.

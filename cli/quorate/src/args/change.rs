@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, Args, Subcommand, ValueEnum, builder::ArgPredicate};
+use clap::{Arg, ArgGroup, Args, Subcommand, ValueEnum, builder::ArgPredicate};
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     child_range::ChildRange,
@@ -86,6 +86,56 @@ pub(crate) struct PolicyHoursArgs {
     /// Remove the rule's hours
     #[arg(long, conflicts_with_all = ["days", "from", "until", "days_of_month", "zone"])]
     pub(crate) remove: bool,
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
+}
+
+/// `quorate policy threshold`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("values").args(["above", "approvals"]).required(true).multiple(true)))]
+pub(crate) struct PolicyThresholdArgs {
+    /// A rule that requires approvals
+    #[arg(value_name = "RULE")]
+    pub(crate) rule: RuleId,
+    /// Payments above this amount need the approvals, such as "5 SOL"
+    #[arg(long, value_name = "AMOUNT", value_parser = super::amount::for_policy)]
+    pub(crate) above: Option<WrittenAmount>,
+    /// The number of approvals
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) approvals: Option<u32>,
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
+}
+
+/// `quorate policy budget`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("bounds").args(["max", "each", "count"]).required(true).multiple(true)))]
+pub(crate) struct PolicyBudgetArgs {
+    /// The budget's id in the policy
+    #[arg(value_name = "BUDGET")]
+    pub(crate) budget: RuleId,
+    /// The highest total in the budget's window, in its unit
+    #[arg(long, value_name = "AMOUNT", value_parser = super::amount::for_policy)]
+    pub(crate) max: Option<WrittenAmount>,
+    /// The highest amount of one request
+    #[arg(long, value_name = "AMOUNT", value_parser = super::amount::for_policy)]
+    pub(crate) each: Option<WrittenAmount>,
+    /// The highest number of payments in the budget's window
+    #[arg(long, value_name = "N")]
+    pub(crate) count: Option<u32>,
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
+}
+
+/// `quorate policy price`.
+#[derive(Debug, Args)]
+pub(crate) struct PolicyPriceArgs {
+    /// The asset's symbol, such as ETH
+    #[arg(value_name = "SYMBOL")]
+    pub(crate) symbol: String,
+    /// The ceiling price of one whole token, such as "6,000 USD"
+    #[arg(value_name = "AMOUNT", value_parser = super::amount::for_policy)]
+    pub(crate) price: WrittenAmount,
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
 }

@@ -282,6 +282,17 @@ pub(crate) enum PolicyCommand {
         after_help = "Examples:\n  quorate policy acknowledgements strict\n  quorate policy acknowledgements majority --draft policy.toml"
     )]
     Acknowledgements(Box<super::change::PolicyAcknowledgementsArgs>),
+    /// Propose the amount above which a rule requires approvals, or their number
+    #[command(
+        after_help = "Examples:\n  quorate policy threshold hot-large --above \"10 SOL\" --approvals 2"
+    )]
+    Threshold(Box<super::change::PolicyThresholdArgs>),
+    /// Propose new bounds for a budget
+    #[command(after_help = "Examples:\n  quorate policy budget traders --max \"2 ETH\"")]
+    Budget(Box<super::change::PolicyBudgetArgs>),
+    /// Propose the ceiling price at which budgets count an asset
+    #[command(after_help = "Examples:\n  quorate policy price ETH \"6,000 USD\"")]
+    Price(Box<super::change::PolicyPriceArgs>),
     /// Set or remove the days and times at which a rule's payments are signed
     #[command(
         after_help = "Examples:\n  quorate policy hours salaries --days mon-fri --from 09:00 --until 17:00 --zone Europe/Berlin\n  quorate policy hours salaries --days-of-month 25-31 --zone UTC --draft next.toml\n  quorate policy hours salaries --remove"

@@ -58,6 +58,11 @@ pub(crate) async fn run(context: &Context, command: PolicyCommand) -> Result<Rep
         PolicyCommand::Acknowledgements(args) => {
             Box::pin(change::acknowledgements::run(context, &args)).await
         }
+        PolicyCommand::Threshold(args) => {
+            Box::pin(change::amounts::threshold(context, *args)).await
+        }
+        PolicyCommand::Budget(args) => Box::pin(change::amounts::budget(context, *args)).await,
+        PolicyCommand::Price(args) => Box::pin(change::amounts::price(context, *args)).await,
         PolicyCommand::Hours(args) => Box::pin(change::hours::run(context, *args)).await,
         PolicyCommand::ImportAbi(args) => Box::pin(change::import_abi::run(context, &args)).await,
         PolicyCommand::Lint(args) => check::run(context, &args),

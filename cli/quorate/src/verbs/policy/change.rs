@@ -7,6 +7,7 @@
 //! their operator delivers it.
 
 pub(in crate::verbs) mod acknowledgements;
+pub(in crate::verbs) mod amounts;
 pub(in crate::verbs) mod approver;
 pub(in crate::verbs) mod hours;
 pub(in crate::verbs) mod import_abi;
@@ -37,7 +38,7 @@ use crate::{
 };
 
 impl From<EditError> for Fail {
-    fn from(EditError { kind, message, hint }: EditError) -> Self {
+    fn from(EditError { kind, message, hint, .. }: EditError) -> Self {
         let exit = match kind {
             ErrorKind::Invalid => Exit::Invalid,
             ErrorKind::Usage => Exit::Usage,
@@ -107,7 +108,8 @@ impl Change {
         edited.check_schema(&self.draft)?;
 
         let mut notes = edited.notes.clone();
-        notes.extend(edited.warnings(&self.draft));
+        notes.extend(edited.cautions.iter().map(ToString::to_string));
+        notes.extend(edited.warnings(&self.draft).iter().map(|finding| finding.advice.to_string()));
         for note in &notes {
             context.output.must_see(&format!("note       {note}"));
         }
