@@ -14,6 +14,8 @@
 //! | `statements`, `approvals`, `rejection` | texts to sign and their signatures; batches; reasons |
 //! | `transfers`, `retries`, `transfer_status` | starting a transfer; retrying it; its state on the chain |
 //! | `proposals`, `quorum`, `enrolment` | changes for which several approvers' signatures are collected |
+//! | `edits` | the forms for everyday changes of the policy |
+//! | `people` | the list of people; the pages that add and suspend one |
 //! | `addresses` | additions to the address book, and removals from it |
 //! | `form` | the fields of forms that select what a page shows |
 //! | `filter`, `search_text`, `export` | payment filters, search and exports |
@@ -40,6 +42,7 @@ mod audit;
 mod books;
 mod changes;
 mod display;
+mod edits;
 mod enrolment;
 mod export;
 mod filter;
@@ -50,6 +53,7 @@ mod incoming;
 mod layout;
 mod outgoing;
 mod pages;
+mod people;
 mod permissions;
 mod proposals;
 mod quorum;
@@ -123,11 +127,15 @@ pub(crate) fn pages(site: &Site) -> Pages {
         ("addresses/removal", call(addresses::draft_removal)),
         ("addresses/remove", call(addresses::remove)),
         ("policy", governing_page(pages::policy::show)),
+        ("policy/change", page(edits::show)),
+        ("policy/changes", call(edits::propose)),
         ("policy/next.toml", governing_page(proposals::draft)),
         ("proposals", governing_call(proposals::propose)),
         ("proposals/{id}", governing_page(pages::proposal::show)),
         ("proposals/{id}/policy.toml", governing_page(proposals::download)),
         ("proposals/{id}/discard", call(proposals::discard)),
+        ("people/new", page(people::show_form)),
+        ("people/suspend", page(people::show_suspension)),
         ("withdrawals", governing_call(proposals::withdraw)),
         ("quorums.json", governing_page(quorum::list)),
         ("consents/{id}/{person}", governing_page(quorum::download)),
