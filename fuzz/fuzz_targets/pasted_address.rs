@@ -25,7 +25,8 @@ fuzz_target!(|text: &str| {
 
     let bare = pasted.address().to_string();
     let path = text.split('?').next().unwrap_or_default();
-    let is_in_parameter = path.trim_end_matches('/').to_ascii_lowercase().ends_with("bitcoin:");
+    let is_in_parameter = path.ends_with("/transfer")
+        || path.trim_end_matches('/').to_ascii_lowercase().ends_with("bitcoin:");
     let place = if is_in_parameter { text } else { path };
     assert!(place.to_ascii_lowercase().contains(&bare.to_ascii_lowercase()));
     assert_eq!(parse_bare(&bare), Ok(pasted.address()));

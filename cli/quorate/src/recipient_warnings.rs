@@ -1,4 +1,4 @@
-//! Warnings about recipients, before an approval and before a payout file is sent.
+//! Warnings about recipients, before an approval and before a transfer or a payout file is sent.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -58,6 +58,11 @@ impl RecipientWarnings {
             Some(PayeeWarning { line, recipient: payee.address, warning: known.warning(payee)? })
         };
         Ok(Self { found: payees.into_iter().filter_map(warn).collect(), is_complete })
+    }
+
+    /// Returns whether there is a warning other than that the comparison is incomplete.
+    pub(crate) const fn names_a_recipient(&self) -> bool {
+        !self.found.is_empty()
     }
 
     /// Prints the warnings on standard error, so that they are visible with `--json` too.

@@ -56,7 +56,7 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     await alice.page.getByLabel("Note for approvers").fill("Invoice 发票 7");
   }
 
-  await t.test("a transfer from the form is paid once, although the answer is lost and it is sent again", async () => {
+  await t.test("a transfer from the form is paid once, although the answer is lost and it is reviewed again", async () => {
     await alice.open("New transfer");
     await fillIn("1.2345678");
     await alice.press("Review");
@@ -74,11 +74,8 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     const form = alice.page.url();
     await fillIn("26");
     await alice.press("Review");
-    await alice.press("Send with");
-    await alice.sees("This reference belongs to another payment");
-    await fillIn("25");
-    await alice.press("Review");
-    await alice.open("Send with", "button");
+    await alice.sees("Nothing new was paid");
+    await alice.open("25 USDC");
     await reaches(alice, "Paid");
     for (const text of ["Reported by relayer-1", "Fee paid", "required no approval"]) await alice.sees(text);
     assert.match(await alice.page.innerText("h1 .mono"), /^\(0x\w{40}\), on EVM chain 31337, fee up to [\d.]+ ETH$/);

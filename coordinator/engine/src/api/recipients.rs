@@ -3,7 +3,7 @@
 use futures_util::future::BoxFuture;
 use quorate_policy::{
     chain::Address,
-    recipients::{AddressSource, KnownAddress, KnownAddresses},
+    recipients::{KnownAddress, KnownAddresses},
 };
 use quorate_proto::{
     limits::MAX_COMPARED_ADDRESSES,
@@ -15,7 +15,6 @@ use quorate_proto::{
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls, malformed};
-use crate::clock;
 
 impl Calls {
     /// Finds the wallets, listed addresses and paid addresses that equal or resemble recipients.
@@ -25,21 +24,7 @@ impl Calls {
     ) -> BoxFuture<'_, Result<KnownAddresses, Failure>> {
         Box::pin(async move {
             let policy = self.api.active_policy()?;
-            let mut known = KnownAddresses::new(&recipients);
-            known.add_policy(policy.document(), clock::now_ms());
-
-            for wallet in policy.document().wallets().values() {
-                if recipients.iter().any(|recipient| recipient.is_on(wallet.chain))
-                    && let Some(address) = self.wallet_address(wallet, &wallet.path)
-                {
-                    known.add(AddressSource::Wallet, address, wallet.id.as_str());
-                }
-            }
-
-            for address in self.api.engine.queries.paid_resembling(recipients).await? {
-                known.add(AddressSource::Paid, address, "");
-            }
-            Ok(known)
+            self.api.engine.requests.known_addresses(policy.document(), recipients).await
         })
     }
 }

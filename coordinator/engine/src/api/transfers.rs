@@ -28,7 +28,7 @@ use quorate_policy::{
     document::units::format::format_amount,
     evaluate::Code,
     id::WalletId,
-    intent::{MAX_IDEMPOTENCY_KEY, SignedIntent},
+    intent::{Intent, MAX_IDEMPOTENCY_KEY, SignedIntent},
     payload::Payload,
     prepare::{PrepareError, prepare},
     wallet_selector::wallet_id,
@@ -214,6 +214,15 @@ impl Calls {
             recipient: transfer.recipient.to_string(),
             fee_cap: transfer.fee_cap.map(|cap| cap.to_string()).unwrap_or_default(),
         })
+    }
+
+    /// Evaluates a transfer that its initiator has yet to authorise, and stores nothing. The caller
+    /// must have authenticated that initiator.
+    pub fn explain_draft<'a>(
+        &'a self,
+        draft: &'a Intent,
+    ) -> BoxFuture<'a, Result<v1::RequestStatus, Failure>> {
+        Box::pin(self.api.engine.requests.explain_draft(draft))
     }
 
     /// Submits a transfer or a retry. An equal payment under the same idempotency key returns the

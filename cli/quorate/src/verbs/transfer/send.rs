@@ -7,8 +7,8 @@ use quorate_formats::address_book::entry::read_address;
 use quorate_formats::payouts::derived_key;
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
-    document::units::written::WrittenAmount, pasted::PastedAddress, prepare::pasted_recipient,
-    time::format_utc,
+    chain::Address, document::units::written::WrittenAmount, pasted::PastedAddress,
+    prepare::pasted_recipient, recipients::Payee, time::format_utc,
 };
 use serde_json::json;
 
@@ -20,6 +20,8 @@ use crate::{
     fail::{Exit, Fail},
     lifetime::Lifetime,
     output::Reply,
+    recipient_warnings::RecipientWarnings,
+    terminal,
 };
 
 /// More decimals than any asset has, so that all spellings of an amount give one number.
@@ -75,9 +77,26 @@ pub(super) async fn run(context: &Context, args: TransferSendArgs) -> Result<Rep
         context.output.note("asking the relayer for the balance; on Bitcoin this can take minutes");
     }
 
+    let warnings = Box::pin(find_warnings(&client, &transfer)).await?;
+    warnings.show(context.output);
+    if earlier.is_none() && warnings.names_a_recipient() && terminal::is_attended() {
+        let answer = terminal::ask("Type `send` to pay this recipient anyway: ").await?;
+        if answer.as_deref() != Some("send") {
+            return Err(Fail::new(Exit::Interrupted, "this command sent nothing"));
+        }
+    }
+
     let status = client.send_transfer(&transfer, &*key).await.map_err(with_safe_hint)?;
     let reply = follow(context, &client, status, options.wait, options.until).await?;
+    let reply = reply.field("recipient_warnings", warnings.to_json());
     Ok(reply.field("sent_earlier", earlier.is_some().into()))
+}
+
+/// A sweep or a top-up names no recipient, and so has no warnings.
+async fn find_warnings(client: &Client, transfer: &Transfer) -> Result<RecipientWarnings, Fail> {
+    let recipient = Address::parse(&transfer.recipient).ok();
+    let payees = recipient.map(|address| (None, Payee::of_transfer(address)));
+    RecipientWarnings::find(client, None, Vec::from_iter(payees)).await
 }
 
 /// Converts an error after which the transfer may exist, so that the hint invites no second payment.

@@ -1,7 +1,7 @@
 // The transfer form. The intent is encoded here from what the user typed, so the server cannot change the payment.
 import { concat, fields, hex, integer, unhex } from "./encoding.js";
-import { localTime } from "./live.js";
-import { Refusal, dialog, element, post } from "./page.js";
+import { localTime, localizeTimes } from "./live.js";
+import { Refusal, dialog, element, post, postAndGo } from "./page.js";
 import { authorizeTransfer } from "./passkey.js";
 
 const INTENT_VERSION = 1;
@@ -33,7 +33,10 @@ function baseUnits(text, symbol, decimals) {
  * @param {string} pasted
  */
 function addressIn(pasted) {
-  const [path] = pasted.replace(/^[^!-~]+|[^!-~]+$/g, "").split("?");
+  const text = pasted.replace(/^[^!-~]+|[^!-~]+$/g, "");
+  const [path] = text.split("?");
+  // A link for a token has the token's address in its path.
+  if (path.endsWith("/transfer")) return /[?&]address=([^&?]*)/i.exec(text)?.[1] ?? "";
   const [target] = path.slice(path.lastIndexOf(":") + 1).split("@");
   return target.replace(/^(\/\/)?(pay-)?/, "");
 }
@@ -41,6 +44,18 @@ function addressIn(pasted) {
 /** Only hexadecimal and Bech32 addresses keep their meaning in another case. @param {string} typed @param {string} canonical */
 const isSameAddress = (typed, canonical) =>
   typed === canonical || (/^(0x[0-9a-f]{40}|(bc|tb|bcrt)1\w+)$/i.test(typed) && typed.toLowerCase() === canonical.toLowerCase());
+
+/** Returns whether the server may look a text up as a name, like `read` in transfers/recipient.rs. @param {string} typed */
+const isName = (typed) => !/[a-z0-9]{25}/i.test(typed);
+
+/** Puts the server's notes into the confirmation. @param {string} html @param {boolean} allowsSending */
+function showNotes(html, allowsSending) {
+  const notes = new DOMParser().parseFromString(html, "text/html");
+  localizeTimes(notes);
+  element("confirm-notes").replaceChildren(...notes.body.children);
+  element("confirm-notes").hidden = !element("confirm-notes").hasChildNodes();
+  for (const part of document.querySelectorAll("[data-if-allowed]")) part.toggleAttribute("hidden", !allowsSending);
+}
 
 /** Shows the confirmation. Rows without a value are left out. @param {Record<string, string>} values */
 function confirm(values) {
@@ -58,15 +73,18 @@ export async function reviewTransfer() {
   const { asset = "", symbol = "", decimals, coin = "", coinDecimals } = source();
   const { wallet, recipient, memo, reference, note } = typed;
   const [amount, fee_cap] = [withUnit(typed.amount, symbol), withUnit(typed.fee_cap, coin)];
-  const prepared = await post("transfers/prepare", { wallet, amount, recipient, fee_cap, memo, reference, note }).catch((error) => {
-    const invalid = form.elements.namedItem(error.field ?? "");
+  const days = Number(typed.days) || null;
+  const prepared = await post("transfers/prepare", { wallet, amount, recipient, fee_cap, memo, reference, note, days }).catch((error) => {
+    // A translated problem has its field in the key, as in `script.malformed.amount.syntax`.
+    const invalid = form.elements.namedItem(error.field || (error.key.split(".")[2] ?? ""));
     if (invalid instanceof HTMLElement) {
       invalid.closest("details")?.setAttribute("open", "");
       invalid.focus();
     }
     throw error;
   });
-  if (!isSameAddress(addressIn(recipient), prepared.recipient) || !/^[0-9a-f]{64}$/.test(prepared.key_id)) throw new Refusal("script.differs");
+  const isRecipient = isName(recipient) || isSameAddress(addressIn(recipient), prepared.recipient);
+  if (!isRecipient || !/^[0-9a-f]{64}$/.test(prepared.key_id)) throw new Refusal("script.differs");
   const payload = await concat(
     "\0quorate/transfer/v1\0",
     fields(asset),
@@ -74,7 +92,7 @@ export async function reviewTransfer() {
     fields(amount, prepared.recipient, memo, fee_cap && integer(baseUnits(fee_cap, coin, Number(coinDecimals)), 32), ""),
   );
   const created = Number(prepared.created_ms);
-  const lifetime = typed.days ? Number(typed.days) * DAY_MS : Number(prepared.default_lifetime_ms);
+  const lifetime = days ? days * DAY_MS : Number(prepared.lifetime_ms);
   const expires = created + lifetime;
   const intent = await concat(
     integer(INTENT_VERSION, 1),
@@ -86,6 +104,7 @@ export async function reviewTransfer() {
     fields(note),
   );
   reviewed = { intent, reference, credential: prepared.credential_id };
+  showNotes(prepared.notes, Boolean(prepared.allows_sending));
   const { label, network } = prepared;
   confirm({ amount, label, recipient: prepared.recipient, wallet, network, fee: fee_cap || prepared.fee_cap, memo, note, reference, expires: localTime(expires) });
 }
@@ -97,11 +116,10 @@ export async function sendTransfer() {
   const answer = await authorizeTransfer(intent, credential);
   // After a lost answer, a reload must find this transfer and not offer another reference.
   history.replaceState(null, "", `?${new URLSearchParams({ reference })}`);
-  const sent = await post("transfers", { intent: hex(intent), answer }).catch((error) => {
-    if (error.key === "script.conflict") throw new Refusal("script.reference_used", error.detail);
+  await postAndGo("transfers", { intent: hex(intent), answer }).catch((error) => {
+    if (error.key === "script.conflict") throw new Refusal("script.reference_used");
     // Without a clear refusal the transfer may exist, and a new reference would pay twice.
     const isRefused = ["malformed", "not_authorised", "denied", "frozen", "replayed"].includes(error.key.split(".")[1]);
-    throw isRefused ? error : new Refusal("script.transfer_unknown", error.detail);
+    throw isRefused ? error : new Refusal("script.transfer_unknown");
   });
-  location.assign(sent.location ?? "/");
 }

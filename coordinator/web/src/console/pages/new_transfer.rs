@@ -13,8 +13,9 @@ use quorate_policy::{
     document::{Wallet, units::format::network_unit},
     records::addresses::{EntryQuery, EntryState},
 };
-use quorate_proto::v1::{self, FailureCode};
+use quorate_proto::v1;
 
+use self::notes::ExistingTransfer;
 use crate::{
     console::{
         display, random_bytes,
@@ -23,6 +24,8 @@ use crate::{
     },
     http::{Problem, input::Query},
 };
+
+pub(in crate::console) mod notes;
 
 /// Maximum recipients suggested from the allow-list, and from the address book. Others can be
 /// typed.
@@ -36,8 +39,7 @@ struct Page<'a> {
     /// Labels and addresses.
     recipients: BTreeSet<(String, String)>,
     reference: String,
-    /// The id of the transfer that already has this reference.
-    existing: Option<String>,
+    existing: Option<ExistingTransfer>,
 }
 
 /// An asset in a wallet, with the units that the script needs to encode amounts.
@@ -117,17 +119,10 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         return Ok(Redirect::to(&fresh).into_response());
     };
 
-    let query = v1::TransferQuery {
-        initiator: visit.me.person.clone(),
-        idempotency_key: reference.clone(),
-        ..v1::TransferQuery::default()
-    };
-    let existing = match calls.transfer(query).await {
-        Ok(transfer) => Some(hex::encode(transfer.status.transfer_id)),
-        Err(failure) if failure.code() == FailureCode::Unknown => None,
-        Err(failure) => return Err(failure.into()),
-    };
+    let existing = ExistingTransfer::find(&visit, &reference).await?;
 
+    // A transfer that waits to be sent again needs the form.
+    let existing = existing.filter(|transfer| !transfer.awaits_repetition());
     let sources = sources(&visit, &calls.balances("").await?.balances);
     let recipients = recipients(&visit, &sources).await?;
     let page = Page { t, sources, recipients, reference, existing };

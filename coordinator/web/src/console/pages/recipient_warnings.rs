@@ -1,4 +1,4 @@
-//! Warnings about the recipients of the requests that an approver reviews.
+//! Warnings about the recipients of a payment, for its sender and its approvers.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use quorate_policy::{
 use super::review::Review;
 use crate::console::{text::Text, visit::Visit};
 
-/// A warning in the approver's language.
+/// A warning in the reader's language.
 pub(super) struct RecipientNote {
     pub(super) title: &'static str,
     pub(super) advice: &'static str,
@@ -48,26 +48,47 @@ impl RecipientNote {
     }
 }
 
-/// Adds the warnings to reviews, with one lookup for all of them. If that fails, they can still be
-/// approved, and say that their recipients were not checked.
+/// The known addresses that equal or resemble some payees.
+pub(super) struct RecipientCheck {
+    known: KnownAddresses,
+    /// Whether the lookup has failed, so that only the policy's addresses are compared.
+    pub(super) is_partial: bool,
+}
+
+impl RecipientCheck {
+    /// Makes one lookup for all payees.
+    pub(super) async fn load(visit: &Visit, payees: impl IntoIterator<Item = Payee>) -> Self {
+        let addresses = BTreeSet::from_iter(payees.into_iter().map(|payee| payee.address));
+        let recipients = Vec::from_iter(addresses);
+
+        let found = visit.calls.known_addresses(recipients.clone()).await;
+        let is_partial = found.is_err();
+        let known = found.unwrap_or_else(|failure| {
+            log::warn!(error = %failure.message, "failed to compare recipients with known addresses");
+            let mut listed = KnownAddresses::new(&recipients);
+            listed.add_policy(visit.document(), clock::now_ms());
+            listed
+        });
+        Self { known, is_partial }
+    }
+
+    /// Returns the warnings about some of the loaded payees.
+    pub(super) fn notes(&self, t: Text, payees: &BTreeSet<Payee>) -> Vec<RecipientNote> {
+        let note = |payee: &Payee| {
+            Some(RecipientNote::new(t, payee.address, &self.known.warning(*payee)?))
+        };
+        payees.iter().filter_map(note).collect()
+    }
+}
+
+/// Adds the warnings to reviews. If the lookup fails, they can still be approved, and say that
+/// their recipients were not checked.
 pub(super) async fn add_to(visit: &Visit, reviews: &mut [Review]) {
-    let payees = reviews.iter().flat_map(|review| &review.payees);
-    let recipients = Vec::from_iter(BTreeSet::from_iter(payees.map(|payee| payee.address)));
-
-    let found = visit.calls.known_addresses(recipients.clone()).await;
-    let has_failed = found.is_err();
-    let known = found.unwrap_or_else(|failure| {
-        log::warn!(error = %failure.message, "failed to compare recipients with known addresses");
-        let mut listed = KnownAddresses::new(&recipients);
-        listed.add_policy(visit.document(), clock::now_ms());
-        listed
-    });
-
-    let note = |payee: &Payee| {
-        Some(RecipientNote::new(visit.guest.t, payee.address, &known.warning(*payee)?))
-    };
+    let payees = Vec::from_iter(reviews.iter().flat_map(|review| &review.payees).copied());
+    let check = RecipientCheck::load(visit, payees).await;
     for review in reviews {
-        review.warnings = review.payees.iter().filter_map(note).collect();
-        review.is_unchecked = review.payment.is_none() || (has_failed && !review.payees.is_empty());
+        review.warnings = check.notes(visit.guest.t, &review.payees);
+        review.is_unchecked =
+            review.payment.is_none() || (check.is_partial && !review.payees.is_empty());
     }
 }
