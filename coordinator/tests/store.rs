@@ -187,6 +187,7 @@ suite! {
         a_retry_opens_a_round_but_proves_nothing
         polls_miss_no_change_and_one_instance_has_the_lease
         a_transfer_is_listed_once_and_archived_only_when_ended
+        each_payment_is_listed_under_one_status
         a_raw_request_is_found_by_its_hash
         a_row_of_the_books_names_the_payments_of_its_recipient
         final_transfers_after_the_last_booked_block_are_unbooked

@@ -120,7 +120,7 @@ test("the books", { timeout: 420_000, skip: !process.env.QUORATE_ANVIL }, async 
       "direction=out&wallet=deposits": 0,
       "direction=out&wallet=deposits&sweeps=show": 2,
       "direction=in&until=2001-01-01": 0,
-      "wallet=deposits&state=denied": 0,
+      "wallet=deposits&status=refused": 0,
     };
     for (const [query, count] of Object.entries(found)) {
       await list(query);
@@ -243,7 +243,7 @@ test("the books", { timeout: 420_000, skip: !process.env.QUORATE_ANVIL }, async 
     await show(`--wallet deposits --to ${payee}`, "8000 USDC");
     assert.match(await page.innerText("#paid-before"), /^1 payment/);
     assert.match(await page.innerText("#signed-before"), /^1 payment\s+Latest: 950 USDC/, "only the demo's raw request");
-    assert.equal(await page.locator("#shortfall").count(), 0);
+    assert.equal(await page.locator(".shortfall").count(), 0);
 
     await show("--wallet deposits/2", "200 USDC");
     assert.equal(await tokenBalance(), "227.50 USDC");

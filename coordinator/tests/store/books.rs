@@ -8,6 +8,7 @@ use coordinator::store::{
         BalanceQuery, BookChoice, PageRefusal, RowFilter, RowPosition, SILENCE_MS, StatementCursor,
         StatementQuery, VerifiedPage,
     },
+    search::AddressPart,
     transfers::TransferStore,
 };
 use quorate_proto::{
@@ -74,7 +75,8 @@ pub(super) fn row(seed: u32) -> Row {
     row.asset = ["native", "erc20:t"][usize::from(draw(4, 2))].into();
     row.amount = amount((i128::from(id[5]) - 100) << 80);
     row.transaction_hash = (draw(6, 2) == 0).then(|| format!("0xcd{:02x}", draw(7, 8)));
-    row.counterparty = (draw(8, 2) == 0).then(|| "0xef".into());
+    row.counterparty =
+        (draw(8, 2) == 0).then(|| format!("0xEf{}00aB{}0", draw(11, 2), draw(12, 2)));
     row.reverses = (draw(9, 8) == 0).then(|| "0".repeat(64));
     if draw(10, 100) == 0 {
         row.marks = vec!["lookalike".into(), "block_list".into()];
@@ -285,6 +287,17 @@ pub(super) async fn the_index_equals_the_rows_of_the_pages(backend: &dyn Backend
     let filter = RowFilter { transaction_hash: text("CD03"), wallet: text("hot"), ..any() };
     let test = |row: &Row| row.transaction_hash == text("0xcd03") && is_of(row, "hot");
     books.assert_list(&all, filter, test).await;
+    for (part, start, end) in [("0xef10", "0xEf1", ""), ("0xef0...ab10", "0xEf0", "aB10")] {
+        let sender = AddressPart::read(part).into_iter().next();
+        let filter = RowFilter { sender, wallet: text("hot"), ..any() };
+        let has_part = |sender: &String| sender.starts_with(start) && sender.ends_with(end);
+        let test = |row: &Row| {
+            matches!(row.kind, RowKind::Deposit | RowKind::Held)
+                && is_of(row, "hot")
+                && row.counterparty.as_ref().is_some_and(has_part)
+        };
+        books.assert_list(&all, filter, test).await;
+    }
 }
 
 pub(super) async fn pages_may_repeat_but_leave_no_gap(backend: &dyn Backend) {

@@ -6,7 +6,7 @@ use coordinator::{
     state::State,
     store::{
         Case, Decision, Judge, NewRequest, PolicyRow, Reach, Store, StoreError,
-        search::{Indexed, KeyFinder, Payment, Search},
+        search::{Indexed, KeyFinder, Payment, PaymentStatus, Search},
     },
 };
 use ed25519_dalek::SigningKey;
@@ -161,7 +161,21 @@ pub(super) async fn payments_are_found_by_every_search_field(backend: &impl Back
     index(store).await;
     store.advance(id(0), release(200)).await.expect("stored");
     let token = Some(Asset::SplMint(MINT));
+    let address = payee(11).to_string();
+    let start = &address[..6];
+    let end = &address[address.len() - 4..];
     let cases: Vec<(Search, &[u32])> = vec![
+        (text("mie apr"), &[3]),
+        (text("mi"), &[]),
+        (text("iete"), &[]),
+        (text("solana"), &[]),
+        (text(&start.to_lowercase()), &[2, 1]),
+        (text(end), &[2, 1]),
+        (text(&format!("{}…{end}", &address[..4])), &[2, 1]),
+        (text(&format!("zzzz...{end}")), &[]),
+        (text("%...%%%%"), &[]),
+        (asking(|s| s.status = PaymentStatus::parse("signed")), &[0]),
+        (asking(|s| s.status = PaymentStatus::parse("paid")), &[]),
         (text(" "), &[4, 3, 2, 1, 0]),
         (text("miete"), &[3, 0]),
         (text("MA\u{308}RZ, Miete"), &[0]),
@@ -388,6 +402,27 @@ fn an_invalid_search_names_its_field() {
         (asking(|s| (s.min_amount, s.max_amount) = (Some(2.into()), Some(1.into()))), "max_amount"),
     ] {
         assert_eq!(search.check().map_err(|bad| bad.field), Err(field));
+    }
+}
+
+#[tokio::test]
+async fn payments_indexed_before_an_upgrade_are_found_by_part_of_an_address() {
+    let backend = SqliteBackend::new();
+    let store = open(&backend).await;
+    submit(&store, request(0, "hot-sol", "", &[coins(10, 1)]), wait(), 0).await;
+    index(&store).await;
+    drop(store);
+
+    let database = rusqlite::Connection::open(backend.path()).expect("opens");
+    let downgrade = "DROP INDEX payment_by_start; DROP INDEX payment_by_end; \
+        DROP INDEX deposit_by_start; DROP INDEX deposit_by_end; PRAGMA user_version = 17;";
+    database.execute_batch(downgrade).expect("writes");
+    drop(database);
+
+    let address = payee(10).to_string();
+    let store = backend.open();
+    for part in [&address[..6], &address[address.len() - 4..]] {
+        assert_eq!(pages(&store, text(part)).await.0, [0]);
     }
 }
 

@@ -9,7 +9,7 @@ use coordinator::{
         Case, Decided, Decision, Judge, Move, NewRequest, Reach, Release, RequestId, Store,
         StoreError,
         lists::Query,
-        search::{Indexed, KeyFinder, Search},
+        search::{Indexed, KeyFinder, PaymentStatus, Search},
         transfers::{PageBounds, TransferFilter, TransferStore},
     },
     transfer_machine::{
@@ -596,6 +596,46 @@ pub(super) async fn observations_end_a_round_whose_retry_is_withdrawn(backend: &
     assert_eq!(stores.step(&retry, Event::Cancel).await, Ok(State::Cancelled));
     stores.pay(&[&transfer], 2, 2).await;
     assert_eq!(stores.state(&transfer).await.0, Signed);
+}
+
+pub(super) async fn each_payment_is_listed_under_one_status(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let paid = stores.transfer("paid").await;
+    let hash = stores.pay(&[&paid], 1, 1).await;
+    assert!(stores.report(&paid, 1, "final", &hash).await);
+
+    let stopped = stores.transfer("stopped").await;
+    let hash = stores.pay(&[&stopped], 2, 2).await;
+    assert!(stores.report(&stopped, 1, "sent", &hash).await);
+    assert_eq!(stores.step(&stopped, Event::Expire).await, Ok(State::Released));
+    stores.transfer("approved").await;
+    let void = stores.transfer("void").await;
+    stores.step(&void, Event::Expire).await.expect("stored");
+    stores.close(&void).await;
+
+    let cancellation = stores.attempt(&[], 2, "cancellation").await;
+    for (request, byte) in [(sign("payout", "raw", vec![3; 80]), 3), (cancellation, 4)] {
+        stores.submit(&request, approve(5)).await;
+        stores.release(&request, byte).await;
+    }
+    let keys: KeyFinder = Arc::new(|_| None);
+    while stores.requests.index_payments(Arc::clone(&keys)).await != Ok(Indexed::All) {}
+
+    let mut listed = Vec::new();
+    for status in PaymentStatus::ALL {
+        let mut search = Search::default();
+        search.status = Some(status);
+        search.group_versions = true;
+        let found = stores.requests.search(search, BTreeSet::new()).await.expect("read");
+        for payment in found.payments {
+            assert_eq!(payment.status, status);
+            listed.push(format!("{}: {}", status.name, payment.idempotency_key));
+        }
+    }
+    assert_eq!(
+        listed,
+        ["approved: approved", "signed: raw", "sent: stopped", "paid: paid", "expired: void"]
+    );
 }
 
 pub(super) async fn a_raw_request_is_found_by_its_hash(backend: &dyn Backend) {

@@ -166,6 +166,9 @@ pub fn write_entries(entries: &[v1::ListedAddress]) -> String {
     let mut text =
         "\u{feff}list,chain,address,label,assets,tag,state,usable_from,addition\n".to_owned();
     for entry in entries {
+        // The entries of a proposal have no date.
+        let usable_from =
+            if entry.effective_ms == 0 { String::new() } else { format_utc(entry.effective_ms) };
         let cells = [
             &entry.list,
             &entry.chain,
@@ -174,7 +177,7 @@ pub fn write_entries(entries: &[v1::ListedAddress]) -> String {
             &entry.assets.join(","),
             &entry.tag,
             &entry.state,
-            &format_utc(entry.effective_ms),
+            &usable_from,
             &hex::encode(&entry.addition),
         ];
 

@@ -8,6 +8,7 @@ pub use quorate_coordinator_store::store::books::{
 use quorate_coordinator_store::{
     failure::from_store,
     store::{
+        RequestId,
         books::{BalanceQuery, StatementCursor},
         transfers::{PageBounds, TransferPage, TransferStore},
     },
@@ -212,5 +213,13 @@ impl Calls {
                 .await
                 .map_err(from_store)
         })
+    }
+
+    /// Returns the rows of the transactions that were signed for these requests, oldest first.
+    pub fn rows_of_requests(
+        &self,
+        ids: Vec<RequestId>,
+    ) -> BoxFuture<'_, Result<Vec<ListedRow>, Failure>> {
+        Box::pin(async move { self.books().rows_of_requests(ids).await.map_err(from_store) })
     }
 }

@@ -16,8 +16,9 @@ use quorate_proto::{
 
 pub use self::cursor::{RowPosition, StatementCursor};
 use super::{
-    Answer,
-    steps::books::{append, balances, head, lists, pages, statement},
+    Answer, RequestId,
+    search::AddressPart,
+    steps::books::{append, balances, head, lists, pages, rows, statement},
     transfers::TransferStore,
 };
 
@@ -153,6 +154,9 @@ pub struct RowFilter {
     pub transaction_hash: Option<String>,
     /// The watched address.
     pub address: Option<String>,
+    /// Only deposits and held amounts from such an address, whatever `transaction_hash` is. A part
+    /// of the list may then be short or empty before the last.
+    pub sender: Option<AddressPart>,
 }
 
 /// A part of a list of rows.
@@ -269,5 +273,10 @@ impl TransferStore {
         limit: u32,
     ) -> Answer<'_, RowList> {
         self.runner().read(move |db| lists::newest(db, &filter, before, limit))
+    }
+
+    /// Returns the rows of the transactions that were signed for these requests, oldest first.
+    pub fn rows_of_requests(&self, ids: Vec<RequestId>) -> Answer<'_, Vec<ListedRow>> {
+        self.runner().read(move |db| rows::of_requests(db, &ids))
     }
 }

@@ -16,9 +16,12 @@ use quorate_policy::{
     transaction::WalletKeys,
 };
 
+pub use self::{address_part::AddressPart, status::PaymentStatus};
 use super::{Record, RequestId, lists::ListCursor};
 use crate::state::State;
 
+mod address_part;
+mod status;
 pub(super) mod terms;
 
 /// Maximum length of the search text, in bytes.
@@ -38,8 +41,9 @@ const DEFAULT_LIMIT: u32 = 100;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Search {
-    /// Whole words of note, idempotency key or initiator, in any case and order; or at least the
-    /// first 8 digits of a request id; or a recipient.
+    /// Words of note, idempotency key or initiator, in any case and order, each whole or at least
+    /// its first 3 characters; or at least the first 8 digits of a request id; or a transaction
+    /// hash; or a recipient, or an [`AddressPart`] of one.
     pub text: Option<String>,
     /// Submitted at or after this time, Unix milliseconds.
     pub from_ms: Option<u64>,
@@ -47,8 +51,10 @@ pub struct Search {
     pub until_ms: Option<u64>,
     /// Of this wallet.
     pub wallet: Option<String>,
-    /// In this state.
+    /// With a request in this state.
     pub state: Option<State>,
+    /// With this status.
+    pub status: Option<PaymentStatus>,
     /// On this chain.
     pub chain: Option<Chain>,
     /// To this address, or on Solana to a token account derived from it.
@@ -63,7 +69,8 @@ pub struct Search {
     pub after: Option<ListCursor>,
     /// Page size, capped at [`MAX_LIMIT`]; 0 means 100.
     pub limit: u32,
-    /// Lists each payment once, under its primary version, instead of listing every request.
+    /// Lists each payment once, under its primary version, instead of listing every request. A
+    /// relayer's cancellation is no payment.
     pub group_versions: bool,
     /// Other meanings of `text`, such as a recipient's name. A payment also matches the text if it
     /// has the chain, recipient, asset and amount of one of them.
@@ -137,6 +144,8 @@ pub struct Payment {
     pub id: RequestId,
     /// State of the request.
     pub state: State,
+    /// What has become of the payment.
+    pub status: PaymentStatus,
     /// Wallet of the intent.
     pub wallet: String,
     /// Chain of the intent, if it names one.
@@ -178,6 +187,7 @@ impl Payment {
         Self {
             id: record.id,
             state: record.state,
+            status: PaymentStatus::of(record.state, None),
             wallet: intent.wallet.clone(),
             chain: Chain::parse(&intent.chain).ok(),
             initiator: intent.initiator.clone(),

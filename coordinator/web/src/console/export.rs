@@ -2,12 +2,20 @@
 //!
 //! Deposits are left to statements, so that a sum over a file keeps its meaning.
 
-use std::{io, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::Arc,
+};
 
 use axum::body::Body;
 use futures_util::{StreamExt as _, stream};
 use quorate_audit::export::inert;
-use quorate_coordinator_store::store::search::{MAX_LIMIT, Payment, Search, Transfer};
+use quorate_coordinator_engine::api::books::ListedRow;
+use quorate_coordinator_store::store::{
+    RequestId,
+    search::{MAX_LIMIT, Payment, Search, Transfer},
+};
 use quorate_formats::{
     spreadsheet::{heading, records, text},
     statement::decimal,
@@ -17,6 +25,10 @@ use quorate_policy::{
     chain::{Asset, Chain},
     document::{Document, units::format::network_unit},
     time::format_utc,
+};
+use quorate_proto::{
+    books::{self, RowKind},
+    states::{Stateful as _, TransferState},
 };
 
 use super::{
@@ -57,7 +69,7 @@ columns! {
     request created updated state wallet chain kind amount unit base_units asset recipient label
     initiator idempotency_key note approvers versions transaction_hashes conflicts_with status network
     transfer_state vouched_by transaction_hash explorer_url block fee fee_unit fee_base_units category
-    sender_wallet sender amount_received received_base_units
+    sender_wallet sender amount_received received_base_units amount_paid cancellation_hash block_time row_id
 }
 
 type Row = [String; COLUMNS.len()];
@@ -121,7 +133,11 @@ impl Export {
             next.after = Some(place);
             next
         });
-        let rows = rows(visit, &outgoing::load(visit, found.payments).await?);
+        let versions = found.payments.iter().flat_map(|payment| &payment.versions);
+        let ids = BTreeSet::from_iter(versions.map(|version| version.id));
+        let booked = visit.calls.rows_of_requests(ids.into_iter().collect()).await?;
+        let payments = outgoing::load(visit, found.payments).await?;
+        let rows = rows(visit, &payments, &Outflows::new(&booked));
         let bytes = (self.format)(&rows, self.first).map_err(internal)?;
         self.first &= rows.is_empty();
         Ok(Some(bytes))
@@ -143,8 +159,41 @@ fn in_units(
     }
 }
 
+/// The rows of the books in which each request's amounts left the wallet.
+struct Outflows<'b>(BTreeMap<RequestId, Vec<&'b books::Row>>);
+
+impl<'b> Outflows<'b> {
+    fn new(booked: &'b [ListedRow]) -> Self {
+        let reversed =
+            BTreeSet::from_iter(booked.iter().filter_map(|listed| listed.row.reverses.as_ref()));
+        let mut outflows: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for ListedRow { row, references, .. } in booked {
+            let is_cost = matches!(row.kind, RowKind::Fee | RowKind::Rent);
+            let is_undone = row.reverses.is_some() || reversed.contains(&row.id);
+            if row.amount.is_negative() && !is_cost && !is_undone {
+                for reference in references {
+                    outflows.entry(reference.id).or_default().push(row);
+                }
+            }
+        }
+        Self(outflows)
+    }
+
+    /// Returns the rows of one of a payment's transfers, in whichever version was confirmed.
+    fn of(&self, payment: &Payment, transfer: &Transfer) -> Vec<&'b books::Row> {
+        let asset = transfer.asset.to_string();
+        let recipient = Some(transfer.to.to_string());
+        let rows = payment.versions.iter().filter_map(|version| self.0.get(&version.id)).flatten();
+        // A sole transfer needs no comparison, which fails for a token account and its owner.
+        let is_sole = payment.transfers.len() == 1;
+        rows.copied()
+            .filter(|row| row.asset == asset && (is_sole || row.counterparty == recipient))
+            .collect()
+    }
+}
+
 /// Returns a row for each transfer of each payment, and one for a payment that does not decode.
-fn rows(visit: &Visit, payments: &[OutgoingPayment]) -> Vec<Row> {
+fn rows(visit: &Visit, payments: &[OutgoingPayment], outflows: &Outflows<'_>) -> Vec<Row> {
     let labels = visit.labels();
     let mut rows = Vec::new();
     for outgoing in payments {
@@ -168,6 +217,13 @@ fn rows(visit: &Visit, payments: &[OutgoingPayment]) -> Vec<Row> {
                 cells.recipient = to.to_string();
                 cells.label = spaced(payment.chain.and_then(|chain| labels.of(chain, asset, to)));
             }
+            if outgoing.transfer.as_ref().is_some_and(|status| status.is(TransferState::Final)) {
+                cells.amount_paid.clone_from(&cells.amount);
+            }
+
+            let booked = outflows.of(payment, transfer);
+            cells.block_time = spaced(booked.first().map(|row| format_utc(row.time_ms)));
+            cells.row_id = spaced(booked.iter().map(|row| &row.id));
             rows.push(cells.in_order());
         }
     }
@@ -207,6 +263,7 @@ fn payment_cells(visit: &Visit, outgoing: &OutgoingPayment) -> Cells {
     if let Some(transfer) = transfer {
         cells.transfer_state.clone_from(&transfer.state);
         cells.vouched_by.clone_from(&transfer.vouched_by);
+        cells.cancellation_hash = spaced(transfer.cancellation_hash());
         cells.block = spaced(transfer_status::block(transfer));
         if let Some(fee) = transfer_status::paid_fee(transfer) {
             (cells.fee, cells.fee_unit) = in_units(Asset::Native, fee);

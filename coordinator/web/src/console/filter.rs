@@ -1,6 +1,6 @@
 //! Parses the filter form of the payment list into a search.
 
-use quorate_coordinator_store::{state::State, store::search::Search};
+use quorate_coordinator_store::store::search::{PaymentStatus, Search};
 use quorate_formats::address_book::entry::search_text;
 use quorate_policy::{
     amount::Amount,
@@ -32,7 +32,7 @@ const FIELDS: [&str; 12] = [
     "from",
     "until",
     "wallet",
-    "state",
+    "status",
     "recipient",
     "asset",
     "min_amount",
@@ -118,7 +118,7 @@ impl Filter {
         search.from_ms = day("from")?;
         search.until_ms = day("until")?.map(|ms| ms.saturating_add(DAY_MS));
         search.wallet = form.filled("wallet").map(str::to_owned);
-        search.state = form.parsed("state", "fault.choice", State::parse)?;
+        search.status = form.parsed("status", "fault.choice", PaymentStatus::parse)?;
         search.chain = chain;
         search.recipient = form.parsed("recipient", "fault.recipient", recipient)?;
         search.asset = asset;

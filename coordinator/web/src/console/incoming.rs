@@ -1,7 +1,7 @@
 //! Finds the rows of the books that are incoming payments, under the filters of a payment search.
 
-use quorate_coordinator_engine::api::books::{ListedRow, MAX_ROWS, RowFilter};
-use quorate_coordinator_store::store::search::Search;
+use quorate_coordinator_engine::api::books::{ListedRow, MAX_ROWS, RowFilter, RowPosition};
+use quorate_coordinator_store::store::search::{AddressPart, Search};
 use quorate_policy::chain::{Address, SpellingError};
 use quorate_proto::books::{Row, RowKind};
 
@@ -27,64 +27,77 @@ fn is_transaction_hash(text: &str) -> bool {
     HASH_LENGTHS.contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
 
-/// Returns the matching rows below a position. It reads at most [`MAX_ROWS`] rows.
+/// Returns the matching rows below a position. It reads at most [`MAX_ROWS`] rows for each of the
+/// text's meanings, of which there are up to three.
 pub(super) async fn search<T>(
     visit: &Visit,
     search: &Search,
     after: Option<ListPosition>,
     present: impl Fn(Row) -> T,
 ) -> Result<ListPage<T>, Problem> {
-    // Rows have no request state, reference or note.
+    // Rows have no status, reference or note.
     let mut page = ListPage::empty();
-    if search.state.is_some() {
+    if search.status.is_some() {
         return Ok(page);
     }
 
-    let mut filter = RowFilter {
+    for Meaning { filter, amounts } in meanings(search) {
+        // Chains and amounts have no index, so their rows are picked from a longer list.
+        let is_scan = search.chain.is_some() || !amounts.is_empty();
+        let limit = if is_scan { MAX_ROWS } else { search.limit };
+        let cursor = after.map(|position| position.among_rows().to_string());
+        let found = visit.calls.book_rows(filter, cursor, limit).await?;
+
+        let next = found.next.as_deref().and_then(RowPosition::parse).map(ListPosition::from);
+        let mut part = ListPage { entries: Vec::new(), next, is_partial: next.is_some() };
+        for ListedRow { row, position, .. } in found.rows {
+            let fits_text =
+                amounts.is_empty() || amounts.iter().any(|meaning| has_amount(&row, meaning));
+            if fits_text && has_amount(&row, search) {
+                part.entries.push((position.into(), present(row)));
+            }
+        }
+        page = page.merge(part, search.limit as usize);
+    }
+    Ok(page)
+}
+
+/// One way in which a row can match the text of a search.
+struct Meaning<'s> {
+    filter: RowFilter,
+    /// The assets and amounts that the text stands for. If there are any, a row must have one.
+    amounts: Vec<&'s Search>,
+}
+
+fn meanings(search: &Search) -> Vec<Meaning<'_>> {
+    let all = RowFilter {
         wallet: search.wallet.clone(),
         asset: search.asset.map(|asset| asset.to_string()),
         kinds: vec![RowKind::Deposit, RowKind::Held],
         from_ms: search.from_ms,
         to_ms: search.until_ms,
-        transaction_hash: None,
         address: search.recipient.map(|address| address.to_string()),
+        ..RowFilter::default()
     };
-    // The assets and amounts that the text may stand for. A row must have one of them.
-    let mut amounts = Vec::new();
-    if let Some(text) = &search.text {
-        if let Ok(address) | Err(SpellingError::Case(address)) = Address::read(text) {
-            if search.recipient.is_some_and(|recipient| recipient != address) {
-                return Ok(page);
-            }
-            filter.address = Some(address.to_string());
-        } else if is_transaction_hash(text) {
-            filter.transaction_hash = Some(text.clone());
-        } else {
-            amounts.extend(search.alternatives.iter().filter(|meaning| meaning.asset.is_some()));
-            if amounts.is_empty() {
-                return Ok(page);
-            }
+    let plain = |filter| Meaning { filter, amounts: Vec::new() };
+    let Some(text) = &search.text else { return vec![plain(all)] };
+
+    let mut meanings = Vec::new();
+    for sender in AddressPart::read(text) {
+        meanings.push(plain(RowFilter { sender: Some(sender), ..all.clone() }));
+    }
+    if let Ok(address) | Err(SpellingError::Case(address)) = Address::read(text) {
+        if search.recipient.is_none_or(|recipient| recipient == address) {
+            meanings.push(plain(RowFilter { address: Some(address.to_string()), ..all }));
+        }
+    } else if is_transaction_hash(text) {
+        meanings.push(plain(RowFilter { transaction_hash: Some(text.clone()), ..all }));
+    } else {
+        let amounts =
+            Vec::from_iter(search.alternatives.iter().filter(|other| other.asset.is_some()));
+        if !amounts.is_empty() {
+            meanings.push(Meaning { filter: all, amounts });
         }
     }
-
-    // Chains and amounts have no index, so their rows are picked from a longer list.
-    let is_scan = search.chain.is_some() || !amounts.is_empty();
-    let limit = if is_scan { MAX_ROWS } else { search.limit };
-    let cursor = after.map(|position| position.among_rows().to_string());
-    let found = visit.calls.book_rows(filter, cursor, limit).await?;
-    if found.next.is_some()
-        && let Some(last) = found.rows.last()
-    {
-        page.next = Some(last.position.into());
-        page.is_partial = is_scan;
-    }
-
-    for ListedRow { row, position, .. } in found.rows {
-        let fits_text =
-            amounts.is_empty() || amounts.iter().any(|meaning| has_amount(&row, meaning));
-        if fits_text && has_amount(&row, search) {
-            page.entries.push((position.into(), present(row)));
-        }
-    }
-    Ok(page)
+    meanings
 }

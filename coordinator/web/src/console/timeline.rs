@@ -92,6 +92,7 @@ impl<T> ListPage<T> {
         let end = page.next;
         page.entries.extend(longer.entries.into_iter().filter(|(at, _)| Some(*at) >= end));
         page.entries.sort_by_key(|(at, _)| Reverse(*at));
+        page.entries.dedup_by_key(|(at, _)| *at);
         page.is_partial &= page.entries.len() < limit;
         if page.entries.len() > limit {
             page.entries.truncate(limit);

@@ -11,8 +11,8 @@ use quorate_coordinator_store::{
     failure::from_store,
     log,
     store::{
-        RequestId, StoreError,
-        search::{Found, Indexed, KeyFinder, Search},
+        RequestId,
+        search::{Found, Indexed, Search},
     },
 };
 use quorate_policy::{
@@ -82,7 +82,7 @@ impl Queries {
                 .hint("correct it, or leave it out")
         })?;
 
-        self.complete_index().await?;
+        self.requests.complete_index().await?;
         let known = self.governance.policy().map(|policy| assets(policy.document()));
         self.store.search(search, known.unwrap_or_default()).await.map_err(from_store)
     }
@@ -105,21 +105,12 @@ impl Queries {
         Some(ids)
     }
 
-    /// Returns the paid addresses that equal or resemble one of these.
-    pub(crate) async fn paid_resembling(
-        &self,
-        addresses: Vec<Address>,
-    ) -> Result<Vec<Address>, Failure> {
-        self.complete_index().await?;
-        self.transfers.paid_resembling(addresses).await.map_err(from_store)
-    }
-
     /// Keeps the index of payments up to date until shutdown.
     pub fn index_payments(self: Arc<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             loop {
                 let began = Instant::now();
-                let pause = match self.index_batch().await {
+                let pause = match self.requests.index_batch().await {
                     Ok(Indexed::Behind) => Duration::ZERO,
                     // Backfill at half speed, to give current payments priority.
                     Ok(Indexed::Newest) => began.elapsed(),
@@ -136,19 +127,5 @@ impl Queries {
                 }
             }
         })
-    }
-
-    /// Indexes every payment that was submitted so far.
-    async fn complete_index(&self) -> Result<(), Failure> {
-        while self.index_batch().await.map_err(from_store)? == Indexed::Behind {}
-        Ok(())
-    }
-
-    async fn index_batch(&self) -> Result<Indexed, StoreError> {
-        let _turn = self.indexing.lock().await;
-        let all = self.key_lifecycle.keys().all();
-        let keys: KeyFinder =
-            Arc::new(move |id| Some(all.iter().find(|key| key.id().as_bytes() == id).cloned()?));
-        self.store.index_payments(keys).await
     }
 }

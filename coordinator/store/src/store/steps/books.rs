@@ -16,7 +16,7 @@ mod index;
 pub(in crate::store) mod lists;
 pub(in crate::store) mod pages;
 mod references;
-mod rows;
+pub(in crate::store) mod rows;
 pub(in crate::store) mod statement;
 mod sums;
 

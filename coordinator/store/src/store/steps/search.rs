@@ -102,8 +102,9 @@ pub(super) fn search(
 
 /// Returns the request to list for one that matches a search: itself, its primary version, or none.
 ///
-/// State and time filters apply to the primary version, so a payment is in one export only. A text
-/// that matches only other versions finds the payment once, at the position of the oldest of them.
+/// State, status and time filters apply to the primary version, so a payment is in one export only.
+/// A text that matches only other versions finds the payment once, at the position of the oldest of
+/// them.
 fn listed_as(
     db: &dyn Database,
     search: &Search,
@@ -111,19 +112,23 @@ fn listed_as(
     groups: &mut Groups<'_>,
     member: Rc<Member>,
 ) -> Result<Option<Rc<Member>>, StoreError> {
-    // A replacement that waits for approval must be found among the waiting requests.
-    if !search.group_versions || search.state.is_some_and(|state| !state.is_final()) {
+    if !search.group_versions {
         return Ok(Some(member));
     }
-
     let primary = groups.primary(&member)?;
-    if primary.place == member.place {
+    if primary.is_attempt && member.is_attempt {
+        return Ok(None);
+    }
+
+    // A replacement that waits for approval must be found among the waiting requests.
+    let state = search.state.or_else(|| search.status?.raw);
+    if primary.place == member.place || state.is_some_and(|state| !state.is_final()) {
         return Ok(Some(member));
     }
 
     let period = search.from_ms.unwrap_or(0)..search.until_ms.unwrap_or(u64::MAX);
     if search.text.is_none()
-        || search.state.is_some_and(|state| state != primary.payment.state)
+        || state.is_some_and(|state| state != primary.payment.state)
         || !period.contains(&primary.place.created_ms)
     {
         return Ok(None);

@@ -1,8 +1,12 @@
 //! One row of the payment list: a request, or a deposit from the books.
 
-use quorate_coordinator_store::store::search::Payment;
+use quorate_coordinator_store::{state::State, store::search::Payment};
 use quorate_policy::labels::Labels;
-use quorate_proto::books::{Row, RowKind};
+use quorate_proto::{
+    books::{Row, RowKind},
+    states::TransferState,
+    v1::TransferStatus,
+};
 
 use crate::console::{
     books,
@@ -48,8 +52,17 @@ fn own_destination(destinations: &[Option<Destination>]) -> Option<(RowKind, &st
     only(own)
 }
 
-fn remarks(t: Text, payment: &Payment) -> Vec<String> {
+fn remarks(t: Text, payment: &Payment, transfer: Option<&TransferStatus>) -> Vec<String> {
     let mut remarks = Vec::new();
+    if let Some(transfer) = transfer {
+        // Before a transfer has ended, only a stop ends its request.
+        let has_ended = payment.status.transfer.is_some_and(TransferState::is_terminal);
+        if transfer.cancellation_hash().is_some() {
+            remarks.push(t.say("payments.cancellation").to_owned());
+        } else if payment.state == State::Released && !has_ended {
+            remarks.push(t.say("payments.stopped").to_owned());
+        }
+    }
     if payment.versions.len() > 1 {
         remarks.push(t.one("payments.versions", payment.versions.len()));
     }
@@ -91,7 +104,7 @@ impl PaymentRow {
             amount: Rounded::new(if payment.transfers.is_empty() { "" } else { &amount }),
             received: outgoing.received.map(|received| Rounded::new(&received.amount_text)),
             state: transfer_status::mark(t, payment.state, transfer),
-            remarks: remarks(t, payment),
+            remarks: remarks(t, payment, transfer),
             wallet: outgoing.sender_wallet,
             reference: outgoing.payment.idempotency_key,
             note: outgoing.payment.note,

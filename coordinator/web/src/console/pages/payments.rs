@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use axum::http::StatusCode;
-use quorate_coordinator_store::{state::State, store::search::Search};
+use quorate_coordinator_store::store::search::{PaymentStatus, Search};
 use quorate_policy::{document::Document, time::Period};
 
 use super::payment_row::PaymentRow;
@@ -34,7 +34,7 @@ struct Page<'a> {
     t: Text,
     filter: Filter,
     wallets: Vec<Fact>,
-    states: Vec<Fact>,
+    statuses: Vec<Fact>,
     assets: Vec<Fact>,
     /// Only from the policy. Anybody can send a deposit, so its sender is never suggested.
     labels: BTreeSet<&'a str>,
@@ -61,15 +61,11 @@ fn assets(document: &Document) -> Vec<Fact> {
     display::assets(document).into_iter().map(choice).collect()
 }
 
-/// The filter selects by request state, and a transfer's request passes through fewer states than
-/// the transfer.
-fn state_choice(t: Text, state: State) -> Fact {
-    match state {
-        State::Announced => Fact::new(t.say("payments.open"), state),
-        State::Released => Fact::new(t.say("payments.signed"), state),
-        State::Failed => Fact::new(t.say("payments.failed"), state),
-        _ => Fact::new(display::state(t, state).text, state),
-    }
+/// Names a status as the badges of its payments do.
+fn status_choice(t: Text, status: PaymentStatus) -> Fact {
+    let of_raw = status.raw.map(|state| t.name("state", state.as_str()));
+    let of_transfer = status.transfer.map(|state| t.name("transfer_state", state.as_str()));
+    Fact::new(of_raw.or(of_transfer).unwrap_or(status.name), status.name)
 }
 
 /// Reads requests until a page is full, or a work limit is reached. Sweeps have no index, because
@@ -153,7 +149,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         watcher: books.map(|status| status.watcher),
         filter,
         wallets: document.wallets().keys().map(|id| Fact::new(id, id)).collect(),
-        states: State::ALL.map(|state| state_choice(t, state)).into(),
+        statuses: PaymentStatus::ALL.map(|status| status_choice(t, status)).into(),
         assets: assets(document),
         labels: labels.take(LABELS).collect(),
         fault: None,

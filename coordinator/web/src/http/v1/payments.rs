@@ -1,26 +1,35 @@
 //! Payment search.
 
-use quorate_coordinator_store::store::search::{self, Search};
+use quorate_coordinator_store::store::search::{self, PaymentStatus, Search};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain},
 };
 use serde::Serialize;
 use serde_with::skip_serializing_none;
-use utoipa::ToSchema;
+use utoipa::{
+    PartialSchema, ToSchema,
+    openapi::{ObjectBuilder, RefOr, Schema, Type},
+};
 
 use super::{
     CURSOR, Call, Form, Hex, LIMIT, NAME, Parameter, Problem, Route, each,
     requests::{self, FROM, STATE, UNTIL, WALLET},
     status::RequestState,
 };
+use crate::http::route::shape;
 
 const AMOUNT: Form = Form::Pattern("^[0-9]{1,78}$");
 
 const TEXT: Parameter = Parameter {
     name: "text",
-    about: "Whole words of the note, idempotency key or initiator; or the first 8 or more digits of an id; or a recipient.",
+    about: "Words of the note, idempotency key or initiator, each whole or its first 3 or more characters; or the first 8 or more digits of an id; or a transaction hash; or a recipient, its first 6 or last 4 or more characters, or both ends around `...`.",
     form: Form::Pattern("^[\\s\\S]{0,256}$"),
+};
+const STATUS: Parameter = Parameter {
+    name: "status",
+    about: "Only those with this status.",
+    form: Form::Shape(shape::<PaymentStatusName>),
 };
 const CHAIN: Parameter = Parameter {
     name: "chain",
@@ -44,8 +53,8 @@ const MAX_AMOUNT: Parameter =
 
 pub(super) fn routes() -> Vec<Route> {
     let filters = &[
-        TEXT, STATE, WALLET, CHAIN, RECIPIENT, ASSET, MIN_AMOUNT, MAX_AMOUNT, FROM, UNTIL, LIMIT,
-        CURSOR,
+        TEXT, STATUS, STATE, WALLET, CHAIN, RECIPIENT, ASSET, MIN_AMOUNT, MAX_AMOUNT, FROM, UNTIL,
+        LIMIT, CURSOR,
     ];
     vec![
         Route::get("/v1/payments", find)
@@ -57,6 +66,20 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
+#[derive(Serialize)]
+struct PaymentStatusName(&'static str);
+
+impl PartialSchema for PaymentStatusName {
+    fn schema() -> RefOr<Schema> {
+        let about = "What has become of a payment. Only `paid` means paid; a raw request ends at `signed`. A transfer's request is `released` also if the transfer was stopped and never paid.";
+        let names = PaymentStatus::ALL.map(|status| status.name);
+        let words = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(names));
+        words.description(Some(about)).into()
+    }
+}
+
+impl ToSchema for PaymentStatusName {}
+
 /// A payment with its versions. The other members describe its primary version: the oldest signed
 /// one, unless a later one pays more.
 #[skip_serializing_none]
@@ -65,6 +88,8 @@ struct Payment {
     /// The request id of the primary version.
     id: Hex,
     state: RequestState,
+    #[schema(required = false)]
+    status: PaymentStatusName,
     wallet: String,
     chain: Option<String>,
     initiator: String,
@@ -149,6 +174,7 @@ impl From<search::Payment> for Payment {
         Self {
             id: Hex::of(found.id.as_bytes()),
             state: RequestState(found.state.as_str().to_owned()),
+            status: PaymentStatusName(found.status.name),
             wallet: found.wallet,
             chain: found.chain.map(|chain| chain.to_string()),
             initiator: found.initiator,
@@ -182,6 +208,8 @@ async fn find(call: Call) -> Result<PaymentPage, Problem> {
     search.until_ms = Some(query.until_ms);
     search.wallet = query.wallet;
     search.state = query.state;
+    search.status =
+        call.parsed(&STATUS, |name| PaymentStatus::parse(name).ok_or("is not a payment's status"))?;
     search.chain = call.parsed(&CHAIN, Chain::parse)?;
     search.recipient = call.parsed(&RECIPIENT, Address::read)?;
     search.asset = call.parsed(&ASSET, Asset::read)?;

@@ -9,7 +9,8 @@ use super::{NO_CHILD, balances, join_selector, lookup_key, rows, split_selector}
 use crate::store::{
     StoreError,
     books::{RowFilter, RowList, RowPosition},
-    sql::{Database, Param, Row, params},
+    search::AddressPart,
+    sql::{Database, Param, Row, from_sql, params},
     steps::pages::clamped,
 };
 
@@ -201,6 +202,60 @@ pub(super) fn owners(
     Ok(owners)
 }
 
+/// Returns whether a row has one of these kinds and owners. Its kind, total and account follow its key.
+fn is_among(row: &mut Row, owners: &[Owner], kinds: &[RowKind]) -> Result<bool, StoreError> {
+    let its_owners = [Owner::Book, Owner::Total(row.take(3)?), Owner::Account(row.take(4)?)];
+    Ok(kinds.contains(&RowKind::from_name(&row.take::<String>(2)?))
+        && its_owners.iter().any(|owner| owners.contains(owner)))
+}
+
+/// Lists the deposits from a sender that are among the newest candidates in its index.
+fn of_sender(
+    db: &dyn Database,
+    sender: &AddressPart,
+    owners: &[Owner],
+    kinds: &[RowKind],
+    Window { after, before, .. }: Window,
+    extent: Extent,
+) -> Result<RowList, StoreError> {
+    let found = sender.candidates("counterparty", "deposit_by_start", "deposit_by_end");
+    let sql = format!(
+        "SELECT time_ms, number, kind, total, account, CASE WHEN lower(counterparty) LIKE ? THEN 1 ELSE 0 END \
+         FROM book_row INDEXED BY {} WHERE kind IN ('deposit', 'held') AND {} \
+         AND (time_ms, number) > (?, ?) AND (time_ms, number) < (?, ?) ORDER BY time_ms DESC, number DESC LIMIT ?",
+        found.index, found.predicate
+    );
+    let pattern = sender.pattern();
+    let candidates = db.rows(
+        &sql,
+        params![
+            pattern,
+            found.key,
+            after.time_ms,
+            after.number,
+            before.time_ms,
+            before.number,
+            extent.limit
+        ],
+    )?;
+
+    let mut keys = Vec::new();
+    let mut next = None;
+    for (count, mut row) in (1..).zip(candidates) {
+        let key = take_key(&mut row)?;
+        if row.take(5)? && is_among(&mut row, owners, kinds)? {
+            keys.push(key);
+        }
+        if count == extent.limit {
+            next = Some(
+                RowPosition { time_ms: from_sql(key.time_ms)?, number: from_sql(key.number)? }
+                    .to_string(),
+            );
+        }
+    }
+    Ok(RowList { next, ..read(db, &keys, extent, |position| position.to_string())? })
+}
+
 /// Returns the keys of a transaction's rows, of which there are few.
 fn of_transaction(
     db: &dyn Database,
@@ -214,12 +269,7 @@ fn of_transaction(
     let mut keys = Vec::new();
     for mut row in db.rows(sql, params![lookup_key(hash)])? {
         let key = take_key(&mut row)?;
-        let its_owners = [Owner::Book, Owner::Total(row.take(3)?), Owner::Account(row.take(4)?)];
-        if window.after < key
-            && key < window.before
-            && kinds.contains(&RowKind::from_name(&row.take::<String>(2)?))
-            && its_owners.iter().any(|owner| owners.contains(owner))
-        {
+        if window.after < key && key < window.before && is_among(&mut row, owners, kinds)? {
             keys.push(key);
         }
     }
@@ -243,6 +293,9 @@ pub(in crate::store) fn newest(
     let owners = owners(db, filter, None)?;
     let extent = Extent { order: Order::NewestFirst, limit };
 
+    if let Some(sender) = &filter.sender {
+        return of_sender(db, sender, &owners, &kinds, window, extent);
+    }
     let mut keys = match &filter.transaction_hash {
         Some(hash) => of_transaction(db, hash, &owners, &kinds, window)?,
         None => merge(db, &owners, &kinds, window, extent)?,

@@ -1,10 +1,12 @@
 //! Reads whole rows from the index.
 
+use std::collections::BTreeSet;
+
 use quorate_proto::books::{Row, RowKind};
 
-use super::{batch, join_selector, references, take_amount};
+use super::{batch, join_selector, lookup_key, references, take_amount};
 use crate::store::{
-    StoreError,
+    RequestId, StoreError,
     books::{ListedRow, RowPosition},
     sql::{self, Database, from_sql, params},
 };
@@ -37,6 +39,25 @@ pub(super) fn listed(db: &dyn Database, numbers: &[i64]) -> Result<Vec<ListedRow
     rows.sort_unstable_by_key(|listed| listed.position);
     references::attach(db, &mut rows)?;
     Ok(rows)
+}
+
+/// Returns the rows of the transactions that were signed for these requests, oldest first.
+pub(in crate::store) fn of_requests(
+    db: &dyn Database,
+    ids: &[RequestId],
+) -> Result<Vec<ListedRow>, StoreError> {
+    let ids = Vec::from_iter(ids.iter().map(|id| *id.as_bytes()));
+    let mut keys = BTreeSet::new();
+    for mut row in
+        batch::select(db, "SELECT hash FROM request_hash WHERE request IN ({keys})", &ids)?
+    {
+        keys.insert(lookup_key(&row.take::<String>(0)?));
+    }
+
+    let sql = "SELECT number FROM book_row WHERE transaction_key IN ({keys})";
+    let found = batch::select(db, sql, &Vec::from_iter(keys))?;
+    let numbers: Result<Vec<_>, _> = found.into_iter().map(|mut row| row.take(0)).collect();
+    listed(db, &numbers?)
 }
 
 fn read(mut columns: sql::Row) -> Result<IndexedRow, StoreError> {

@@ -7,6 +7,8 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Kind, implementation},
+    intent::SignedIntent,
+    payload::PayloadKind,
     transaction_hash::transaction_hash,
 };
 use quorate_proto::v1;
@@ -22,12 +24,13 @@ use crate::store::{
 };
 
 /// After a request's own columns, selects three counts that are read as flags: whether it is debited,
-/// shares a conflict key with another request, and has any conflict key. Last is a transfer's hash.
+/// shares a conflict key with another request, and has any conflict key. Then come a transfer's hash
+/// and the signed intent.
 const DETAILS: &str = "SELECT id, rowid, detail, (SELECT count(*) FROM spent WHERE spent.request = request.id), \
      (SELECT count(*) FROM request_conflict AS own WHERE own.request = request.id AND \
      (SELECT 1 FROM request_conflict AS other WHERE other.name = own.name AND other.request <> own.request LIMIT 1) IS NOT NULL), \
      (SELECT count(*) FROM request_conflict AS own WHERE own.request = request.id), \
-     (SELECT transaction_hash FROM transfer WHERE transfer.id = request.id) FROM request WHERE id";
+     (SELECT transaction_hash FROM transfer WHERE transfer.id = request.id), signed_intent FROM request WHERE id";
 
 const VOTES: &str = "SELECT request, info FROM approval WHERE request";
 
@@ -37,6 +40,8 @@ pub(super) struct Member {
     pub(super) place: ListCursor,
     pub(super) signature: SignatureStatus,
     pub(super) has_conflicts: bool,
+    /// Whether it is a relayer's attempt for no transfer, such as a cancellation.
+    pub(super) is_attempt: bool,
     pub(super) replaces: Option<RequestId>,
     pub(super) transaction_hash: Option<String>,
     /// People who approved this very request and did not reject it.
@@ -81,10 +86,13 @@ pub(super) fn load(db: &dyn Database, payments: Vec<Payment>) -> Result<Vec<Memb
         let status = v1::RequestStatus::decode(row.take::<Bytes>(2)?).map_err(|_| UNDECODABLE)?;
         let replaces = <[u8; 32]>::try_from(status.replaces.as_ref()).ok();
         let transfer_hash: Option<String> = row.take(6)?;
+        let signed = SignedIntent::decode(&row.take::<Bytes>(7)?).ok();
+        let kind = signed.and_then(|signed| PayloadKind::of(&signed.intent().raw_tx));
         members.push(Member {
             place: ListCursor { created_ms: payment.created_ms, number: row.take_u64(1)? },
             signature: SignatureStatus::of(payment.state, row.take(3)?),
             has_conflicts: row.take(4)?,
+            is_attempt: kind == Some(PayloadKind::Attempt),
             replaces: replaces.map(RequestId::from_bytes),
             transaction_hash: hash(&payment, &status, row.take(5)?).or(transfer_hash),
             approvers: approvers.remove(&payment.id).unwrap_or_default(),

@@ -9,10 +9,11 @@ use crate::{
     store::{
         StoreError,
         lists::ListCursor,
-        search::{Payment, Transfer, terms},
+        search::{Payment, PaymentStatus, Transfer, terms},
         sql::{Database, Param, Row},
         steps::pages::clamped,
     },
+    transfer_machine::TransferState,
 };
 
 /// Payments read by one statement.
@@ -24,7 +25,7 @@ const MAX_TRANSFERS: u64 = 4_000;
 const UNREADABLE: StoreError = StoreError::Damaged("an indexed payment cannot be read");
 
 const PAYMENTS: &str = "SELECT number, transfers, payment.id, state, wallet, chain, initiator, idempotency_key, note, created_ms, updated_ms, \
-     expires_ms FROM payment JOIN request ON request.id = payment.id";
+     expires_ms, (SELECT transfer.state FROM transfer WHERE transfer.id = payment.id) FROM payment JOIN request ON request.id = payment.id";
 
 const SELECT_TRANSFERS: &str =
     "SELECT number, ordinal, kind, asset, recipient, amount FROM payment_transfer";
@@ -95,9 +96,14 @@ pub(super) fn for_each_row(
 }
 
 fn payment(mut row: Row) -> Result<Payment, StoreError> {
+    let state = State::parse(&row.take::<String>(3)?).ok_or(UNREADABLE)?;
+    let transfer = row.take::<Option<String>>(12)?;
+    let transfer =
+        transfer.map(|name| TransferState::parse(&name).ok_or(UNREADABLE)).transpose()?;
     Ok(Payment {
         id: row.take(2)?,
-        state: State::parse(&row.take::<String>(3)?).ok_or(UNREADABLE)?,
+        state,
+        status: PaymentStatus::of(state, transfer),
         wallet: row.take(4)?,
         chain: Chain::parse(&row.take::<String>(5)?).ok(),
         initiator: row.take(6)?,

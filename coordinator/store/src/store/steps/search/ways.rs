@@ -1,5 +1,5 @@
 //! Expands a search into *ways* to match it, each a set of conditions. Its text may be words, an id
-//! prefix or an address, and an address also matches its token accounts.
+//! prefix, a hash, or an address or part of one. An address also matches its token accounts.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +10,10 @@ use quorate_policy::{
 
 use super::condition::{Condition, Rows, Sql};
 use crate::{
+    state::State,
     store::{
         StoreError,
-        search::{Search, terms},
+        search::{AddressPart, PaymentStatus, Search, terms},
         sql::{Database, Value, params},
         steps::{exists, hashes, pages},
     },
@@ -21,6 +22,21 @@ use crate::{
 
 /// The shortest text that is treated as the prefix of a request id.
 const ID_DIGITS: usize = 8;
+
+/// The fewest characters of a word that also match the start of a longer one.
+const WORD_START_CHARS: usize = 3;
+
+/// The transfers with their positions, as a table for [`Rows`].
+const TRANSFERS: &str = "(SELECT created_ms, number, transfer.state, request.state AS request_state \
+     FROM transfer CROSS JOIN request WHERE request.id = transfer.id)";
+
+/// Selects the requests that have a transaction hash, and the transfers whose nonce or coin that
+/// transaction uses, as a cancellation does.
+const BY_HASH: &str = "SELECT created_ms, rowid FROM request WHERE id IN ( \
+     SELECT request FROM request_hash WHERE hash = ?1 UNION SELECT transfer FROM request_hash \
+     JOIN request_conflict AS own ON own.request = request_hash.request \
+     JOIN request_conflict AS other ON other.name = own.name \
+     JOIN transfer_link ON linked = other.request WHERE hash = ?1) LIMIT 64";
 
 /// The most tokens outside the policy whose accounts are derived for a search without an asset.
 const MAX_MINTS: usize = 64;
@@ -43,6 +59,10 @@ pub(super) fn of(
         let named = recipients_of(db, Some(owner), search, known)?.into_iter();
         let named = named.filter(|to| search.recipient.is_none() || recipients.contains(to));
         ways.extend(named.map(|to| way(search, Vec::new(), to)));
+    } else {
+        for part in AddressPart::read(text) {
+            ways.extend(recipients.iter().map(|to| way(search, vec![recipient_part(&part)], *to)));
+        }
     }
 
     for other in &search.alternatives {
@@ -55,7 +75,35 @@ pub(super) fn of(
         }
     }
 
-    Ok(ways)
+    let Some(status) = search.status else { return Ok(ways) };
+    let with = |condition: Condition| {
+        ways.iter().map(move |way| [core::slice::from_ref(&condition), way.as_slice()].concat())
+    };
+    Ok(of_status(status).into_iter().flat_map(with).collect())
+}
+
+/// Returns the conditions for the raw requests and for the transfers that have a status.
+fn of_status(status: PaymentStatus) -> Vec<Condition> {
+    let mut conditions = Vec::new();
+    if let Some(state) = status.raw {
+        let is_raw = Sql::new("(SELECT 1 FROM transfer WHERE transfer.id = other.id) IS NULL", []);
+        let mut condition = request(None, Some(state));
+        if let Some(lookup) = &mut condition.lookup {
+            lookup.predicate = lookup.predicate.clone().and(&is_raw);
+        }
+        conditions.push(condition);
+    }
+
+    if let Some(state) = status.transfer {
+        let predicate = equal("state", &state.as_str());
+        let list = Rows { table: TRANSFERS, index: None, predicate };
+        let mut lookup = list.clone();
+        if let Some(cause) = status.void_cause() {
+            lookup.predicate = lookup.predicate.and(&equal("request_state", &cause));
+        }
+        conditions.push(Condition { list, is_ordered: false, lookup: Some(lookup) });
+    }
+    conditions
 }
 
 fn way(search: &Search, mut conditions: Vec<Condition>, to: Option<Address>) -> Vec<Condition> {
@@ -63,7 +111,7 @@ fn way(search: &Search, mut conditions: Vec<Condition>, to: Option<Address>) -> 
     if let Some(chain) = search.chain {
         conditions.push(term(&terms::of_chain(chain)));
     }
-    conditions.push(request(search));
+    conditions.push(request(search.wallet.as_ref(), search.state));
     conditions
 }
 
@@ -79,12 +127,36 @@ fn term(term: &str) -> Condition {
     })
 }
 
+/// The condition that a payment has a word, or one that starts with it.
+fn word(word: &str) -> Condition {
+    if word.chars().count() < WORD_START_CHARS {
+        return term(word);
+    }
+
+    let ends = [word.to_owned(), format!("{word}{}", char::MAX)].map(Value::Text);
+    let predicate = Sql::new("term BETWEEN ? AND ?", ends);
+    let list = Rows { table: "payment_term", index: Some("payment_by_term"), predicate };
+    // The term of a chain has a colon, and is no word.
+    let predicate = list.predicate.clone().and(&Sql::new("term NOT LIKE '%:%'", []));
+    let lookup = Rows { table: "payment_term", index: None, predicate };
+    Condition { list, is_ordered: false, lookup: Some(lookup) }
+}
+
+/// The condition that a payment has a recipient with this start and end.
+fn recipient_part(part: &AddressPart) -> Condition {
+    let rows = |index, predicate| Rows { table: "payment_transfer", index, predicate };
+    let found = part.candidates("recipient", "payment_by_start", "payment_by_end");
+    let list = rows(Some(found.index), Sql::new(&found.predicate, [Value::Text(found.key)]));
+    let lookup = rows(None, Sql::new("lower(recipient) LIKE ?", [Value::Text(part.pattern())]));
+    Condition { list, is_ordered: true, lookup: Some(lookup) }
+}
+
 /// Interprets a text as words, as an id prefix and as a transaction hash.
 fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>, StoreError> {
     let mut interpretations = Vec::new();
     let words = terms::words(text);
     if text.is_empty() || !words.is_empty() {
-        interpretations.push(words.iter().map(|word| term(word)).collect());
+        interpretations.push(words.iter().map(|text| word(text)).collect());
     }
 
     // The lowest and the highest id that start with the text.
@@ -98,9 +170,7 @@ fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>,
         requests = db.rows(sql, params![first, last])?;
     }
     if text.len() >= ID_DIGITS && is_transaction_hash(text) {
-        let sql = "SELECT created_ms, request.rowid FROM request_hash JOIN request ON request.id = request_hash.request \
-                   WHERE hash = ? LIMIT 64";
-        requests.extend(db.rows(sql, params![hashes::normalise(text)])?);
+        requests.extend(db.rows(BY_HASH, params![hashes::normalise(text)])?);
     }
 
     for mut row in requests {
@@ -116,9 +186,9 @@ fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>,
 
 /// The condition on wallet and state. Without either it lists all requests, so that every way
 /// has an ordered list. Attempts and retries are no payments of their own.
-fn request(search: &Search) -> Condition {
-    let wallet = search.wallet.as_ref().map(|name| equal("wallet", name));
-    let state = search.state.map(|state| equal("state", &state.as_str()));
+fn request(wallet: Option<&String>, state: Option<State>) -> Condition {
+    let wallet = wallet.map(|name| equal("wallet", name));
+    let state = state.map(|state| equal("state", &state.as_str()));
     let is_payment = Sql::new(
         "archived_ms IS NULL AND (SELECT 1 FROM transfer_link WHERE linked = id LIMIT 1) IS NULL",
         [],
