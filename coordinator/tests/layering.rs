@@ -78,7 +78,7 @@ fn the_console_and_http_go_through_the_api() {
 #[test]
 fn lower_layers_do_not_import_higher_ones() {
     ImportGraph::of_children(&sources("engine"), "").assert_layers(&[
-        "clock config error tasks",
+        "clock config ending error tasks",
         "collection division keys links",
         "intake signing",
         "engine",

@@ -10,13 +10,15 @@ use quorate_coordinator_store::store::proposals::{Consent, Proposal};
 use quorate_policy::{
     cluster::ClusterFile,
     credential::CredentialKey,
-    document::{Clause, Document, Requirement, address_book::record::Addition},
+    document::{Clause, Document, Person, Requirement, address_book::record::Addition},
     governance::{Installed, REACTION_TIME_MS},
-    records::{ActiveFreeze, RecordId, addresses::AddressRecord},
+    records::{ActiveFreeze, RecordId},
     statement::{MAX_LIFTED, NamedUnfreeze, SignedStatement, Statement, StatementHeader, Unfreeze},
     time::Period,
 };
 use quorate_proto::v1;
+
+use crate::ending::Topic;
 
 /// Maximum names in each list of a [`v1::WaitingItem`].
 pub(crate) const MAX_NAMES: usize = 64;
@@ -29,47 +31,51 @@ pub enum Subject {
     Policy {
         proposal: Proposal,
         version: u64,
-        replaces_pending: bool,
+        replaces: Option<PendingVersion>,
     },
     Addition {
         proposal: Proposal,
-        size: AdditionSize,
+        addition: Arc<Addition>,
     },
     /// The active freezes to lift, sorted.
     Unfreeze(Vec<RecordId>),
 }
 
-/// The address list that an addition extends, and its number of entries.
-#[derive(Clone, Debug)]
-pub struct AdditionSize {
-    pub list: String,
-    pub entries: usize,
+/// The pending version that a proposed tightening would replace.
+#[derive(Clone, Copy, Debug)]
+pub struct PendingVersion {
+    pub id: [u8; 32],
+    pub effective_ms: u64,
 }
 
-impl AdditionSize {
-    /// Returns `None` for a removal.
-    pub(crate) fn of(record: &AddressRecord) -> Option<Self> {
-        match record {
-            AddressRecord::Addition(addition) => Some(Self::of_addition(addition)),
-            AddressRecord::Removal(_) => None,
-        }
+impl PendingVersion {
+    pub(crate) fn of(pending: &Installed) -> Self {
+        Self { id: *pending.hash().as_bytes(), effective_ms: pending.effective_ms() }
     }
+}
 
-    pub(crate) fn of_addition(addition: &Addition) -> Self {
-        Self { list: addition.header.list.to_string(), entries: addition.entries.len() }
+pub(crate) fn policy_topic(proposal: &Proposal) -> Topic {
+    match &proposal.invitee {
+        Some(person) => Topic::Invitation(person.clone()),
+        None if proposal.loosens => Topic::Loosening,
+        None => Topic::Tightening,
     }
+}
 
-    pub(crate) fn describe(&self, id: &[u8; 32]) -> v1::WaitingItem {
-        let noun = if self.entries == 1 { "address" } else { "addresses" };
-        v1::WaitingItem {
-            kind: "addition".to_owned(),
-            id: Bytes::copy_from_slice(id),
-            summary: format!("{} {noun} for list {}", self.entries, self.list),
-            loosens: true,
-            list: self.list.clone(),
-            entries: u64::try_from(self.entries).unwrap_or(u64::MAX),
-            ..Default::default()
-        }
+pub(crate) fn describe_addition(id: &[u8; 32], addition: &Addition) -> v1::WaitingItem {
+    let list = addition.header.list.to_string();
+    let summary = match addition.entries.as_slice() {
+        [only] => format!("1 address for list {list} ({})", only.label),
+        entries => format!("{} addresses for list {list}", entries.len()),
+    };
+    v1::WaitingItem {
+        kind: "addition".to_owned(),
+        id: Bytes::copy_from_slice(id),
+        summary,
+        loosens: true,
+        list,
+        entries: u64::try_from(addition.entries.len()).unwrap_or(u64::MAX),
+        ..Default::default()
     }
 }
 
@@ -126,7 +132,7 @@ pub struct GroupProgress {
     pub group: String,
     pub min: usize,
     pub have: usize,
-    /// The members who have not signed.
+    /// The members who have not signed, and have a credential that would count.
     pub candidates: Vec<String>,
 }
 
@@ -158,24 +164,38 @@ fn names_in_line(people: &[String]) -> String {
 }
 
 impl Signers {
-    /// Returns whether a statement counts towards one requirement of the quorum.
-    fn counts_in(
+    /// Returns whether a person's credential counts towards one requirement of the quorum.
+    fn credential_counts(
         &self,
         document: &Document,
-        signed: &SignedStatement,
+        person: &str,
+        credential: &str,
         asked: &Requirement,
     ) -> bool {
-        let Some((voter, key)) = document.enrolled(signed.person(), signed.credential()) else {
+        let Some((voter, key)) = document.enrolled(person, credential) else {
             return false;
         };
 
-        let key_counts = if self.is_suspended(signed) {
+        let key_counts = if document.credential(person, credential).is_none() {
             matches!(self, Self::Clause(..))
-                && document.counts_despite_suspension(signed.person(), &key, asked)
+                && document.counts_despite_suspension(person, &key, asked)
         } else {
             document.group_options(&asked.group).may_count(&key)
         };
         key_counts && voter.is_person() && voter.groups().contains(&asked.group)
+    }
+
+    /// Returns the credentials of a person that count towards one requirement of the quorum.
+    fn counting_keys<'a>(
+        &'a self,
+        document: &'a Document,
+        person: &'a Person,
+        asked: &'a Requirement,
+    ) -> impl Iterator<Item = &'a CredentialKey> {
+        let counting = person.credentials.iter().filter(move |(id, _)| {
+            self.credential_counts(document, person.id.as_str(), id.as_str(), asked)
+        });
+        counting.map(|(_, key)| key)
     }
 
     /// Returns the key with which a statement must be signed, if its credential counts here.
@@ -192,7 +212,8 @@ impl Signers {
             }
             Self::Clause(policy, clause) | Self::List(policy, clause) => {
                 let document = policy.document();
-                if !clause.quorum.iter().any(|asked| self.counts_in(document, signed, asked)) {
+                let counts = |asked| self.credential_counts(document, person, credential, asked);
+                if !clause.quorum.iter().any(counts) {
                     return None;
                 }
                 document.enrolled(person, credential).map(|(_, key)| key)
@@ -237,10 +258,18 @@ impl Signers {
             Self::Clause(policy, clause) | Self::List(policy, clause) => {
                 let document = policy.document();
                 let group = |asked: &Requirement| {
-                    let members = document.people_of(&asked.group);
-                    let members = members.iter().map(ToString::to_string).collect();
-                    let counted =
-                        statements.iter().filter(|signed| self.counts_in(document, signed, asked));
+                    let members = document.people().values().filter(|person| {
+                        self.counting_keys(document, person, asked).next().is_some()
+                    });
+                    let members = members.map(|person| person.id.to_string()).collect();
+                    let counted = statements.iter().filter(|signed| {
+                        self.credential_counts(
+                            document,
+                            signed.person(),
+                            signed.credential(),
+                            asked,
+                        )
+                    });
                     let signed = counted.map(SignedStatement::person).collect();
                     GroupProgress::new(asked.group.as_str(), asked.min, members, &signed)
                 };
@@ -259,7 +288,7 @@ pub struct Collection {
     /// The statements that count, at most one per person.
     pub statements: Vec<SignedStatement>,
     /// Everybody who has signed, even if the signature no longer counts.
-    signed_by: BTreeSet<String>,
+    pub(crate) signed_by: BTreeSet<String>,
     /// The freezes that an unfreeze lifts.
     freezes: Vec<ActiveFreeze>,
 }
@@ -284,6 +313,26 @@ impl Collection {
         let statements = decoded.filter(counts).collect();
         let signed_by = consents.iter().map(|consent| consent.person.clone()).collect();
         Self { id, subject, signers, statements, signed_by, freezes: Vec::new() }
+    }
+
+    /// Builds the collection of a version that follows a policy.
+    pub(crate) fn of_successor(
+        policy: &Arc<Installed>,
+        proposal: Proposal,
+        replaces: Option<PendingVersion>,
+        consents: &[Consent],
+    ) -> Self {
+        let authority = policy.document().authority();
+        let clause = if proposal.loosens { &authority.loosen } else { &authority.tighten };
+        let signers = Signers::Clause(Arc::clone(policy), clause.clone());
+        let version = policy.document().version().saturating_add(1);
+        Self::new(proposal.id, Subject::Policy { proposal, version, replaces }, signers, consents)
+    }
+
+    /// Builds the collection that a draft would start with, to tell its author who must sign.
+    #[must_use]
+    pub fn of_draft(policy: &Arc<Installed>, loosens: bool) -> Self {
+        Self::of_successor(policy, Proposal { loosens, ..Proposal::default() }, None, &[])
     }
 
     pub(crate) fn with_freezes(self, freezes: Vec<ActiveFreeze>) -> Self {
@@ -319,6 +368,29 @@ impl Collection {
         Some(holders.iter().map(ToString::to_string).collect())
     }
 
+    /// Returns the candidates who have no passkey that counts in this quorum.
+    #[must_use]
+    pub fn terminal_signers(&self) -> Vec<String> {
+        let (Signers::Clause(policy, clause) | Signers::List(policy, clause)) = &self.signers
+        else {
+            return Vec::new();
+        };
+        let document = policy.document();
+        let has_passkey = |person: &Person| {
+            clause.quorum.iter().any(|asked| {
+                let mut keys = self.signers.counting_keys(document, person, asked);
+                keys.any(|key| key.passkey().is_some())
+            })
+        };
+
+        let candidates = self.candidates();
+        let people = document.people().values();
+        people
+            .filter(|person| candidates.contains(person.id.as_str()) && !has_passkey(person))
+            .map(|person| person.id.to_string())
+            .collect()
+    }
+
     /// Returns the people who froze and have not signed this unfreeze, if that lengthens its wait.
     #[must_use]
     pub fn overruled_freezers(&self) -> Vec<String> {
@@ -351,6 +423,33 @@ impl Collection {
         }
     }
 
+    /// Returns what a proposal is about; `None` for an unfreeze.
+    #[must_use]
+    pub fn topic(&self) -> Option<Topic> {
+        Some(match &self.subject {
+            Subject::Policy { version, replaces: Some(_), .. } => Topic::Withdrawal(*version),
+            Subject::Policy { proposal, .. } => policy_topic(proposal),
+            Subject::Addition { addition, .. } => Topic::of_addition(addition),
+            Subject::Unfreeze(_) => return None,
+        })
+    }
+
+    /// Returns the pending version that this change would replace.
+    #[must_use]
+    pub const fn replaces(&self) -> Option<PendingVersion> {
+        match self.subject {
+            Subject::Policy { replaces, .. } => replaces,
+            Subject::Addition { .. } | Subject::Unfreeze(_) => None,
+        }
+    }
+
+    /// Returns the time by which a proposal needs its quorum.
+    #[must_use]
+    pub fn deadline_ms(&self) -> Option<u64> {
+        let expires_ms = self.proposal()?.expires_ms;
+        Some(self.replaces().map_or(expires_ms, |pending| pending.effective_ms.min(expires_ms)))
+    }
+
     /// Returns whether a statement consents to this change.
     #[must_use]
     pub fn is_subject_of(&self, statement: &Statement) -> bool {
@@ -374,7 +473,8 @@ impl Collection {
     }
 
     /// Returns the wait after the last signature, given those so far.
-    fn delay(&self) -> Period {
+    #[must_use]
+    pub fn delay(&self) -> Period {
         if !self.overruled_freezers().is_empty() {
             return Period::from_ms(REACTION_TIME_MS);
         }
@@ -385,10 +485,33 @@ impl Collection {
     /// else's signature or obstruct a veto.
     #[must_use]
     pub fn may_discard(&self, person: &str) -> bool {
-        let is_veto = matches!(self.subject, Subject::Policy { replaces_pending: true, .. });
-        self.proposal().is_some_and(|proposal| proposal.author == person)
-            && self.signed_by.iter().all(|signer| signer == person)
-            && !is_veto
+        let Some(proposal) = self.proposal() else { return false };
+        if self.replaces().is_some() {
+            return false;
+        }
+        if proposal.author == person {
+            return self.signed_by.iter().all(|signer| signer == person);
+        }
+
+        // A suspended credential may have opened it. An author `person/credential` is not found
+        // here, so whoever has suspended all the others cannot obstruct their reinstatement.
+        let (Signers::Clause(policy, clause) | Signers::List(policy, clause)) = &self.signers
+        else {
+            return false;
+        };
+        let document = policy.document();
+        let author = document.people().values().find(|known| known.id.as_str() == proposal.author);
+        let is_author_suspended = author.is_some_and(|author| {
+            let mut ids = author.credentials.keys();
+            ids.any(|id| document.credential(author.id.as_str(), id.as_str()).is_none())
+        });
+        let is_signer = document.voter(person).is_some_and(|voter| {
+            voter.is_person()
+                && clause.quorum.iter().any(|asked| voter.groups().contains(&asked.group))
+        });
+        is_author_suspended
+            && is_signer
+            && self.statements.iter().all(|signed| signed.person() == person)
     }
 
     /// Returns the people whose signature would bring the quorum closer.
@@ -411,7 +534,7 @@ impl Collection {
             Subject::Policy { proposal, version, .. } => {
                 describe_policy(&self.id, *version, proposal.loosens)
             }
-            Subject::Addition { size, .. } => size.describe(&self.id),
+            Subject::Addition { addition, .. } => describe_addition(&self.id, addition),
             Subject::Unfreeze(_) => describe_unfreeze(&self.id),
         };
         let signed = self.statements.iter().take(MAX_NAMES);
@@ -455,7 +578,7 @@ impl Collection {
         v1::WaitingItem {
             missing,
             candidates: self.candidates().into_iter().take(MAX_NAMES).collect(),
-            expires_ms: self.proposal().map_or(0, |proposal| proposal.expires_ms),
+            expires_ms: self.deadline_ms().unwrap_or(0),
             ..item
         }
     }

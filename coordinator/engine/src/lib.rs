@@ -14,7 +14,7 @@
 //! | `links` | connections from nodes |
 //! | `intake` | validation of an intent before anything is stored; limits on callers |
 //! | `division` | division of a request among the quota holders |
-//! | `collection` | changes that are collecting signatures |
+//! | `collection`, `ending` | changes that are collecting signatures, and proposals that have ended |
 //! | `keys` | the cluster's keys and their sharings |
 //! | [`config`] | `coordinator.toml` |
 //! | `clock`, [`error`], `tasks` | trusted time, errors, background tasks |
@@ -50,6 +50,8 @@ pub mod clock;
 pub mod collection;
 pub mod config;
 mod division;
+#[doc(hidden)]
+pub mod ending;
 #[doc(hidden)]
 pub mod engine;
 pub mod error;

@@ -81,7 +81,8 @@ test("the address book", async (t) => {
   async function signInTerminal(who, name) {
     const id = who.page.url().slice(-64);
     await who.sees(`quorate proposal sign ${id}`);
-    await Promise.all([who.page.waitForURL(/console\/addresses/), cluster.as(name, `proposal sign ${id} --yes`)]);
+    await cluster.as(name, `proposal sign ${id} --yes`);
+    await who.open("Show the address book");
   }
 
   /** @param {string} text */

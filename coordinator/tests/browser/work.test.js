@@ -85,7 +85,7 @@ test("people at work", async (t) => {
     await bob.page.goto(`/console/requests/${tokens}`);
     await bob.press("Reject");
     await bob.press("Reject with");
-    await bob.sees("Somebody has rejected it");
+    await bob.sees("bob rejected it.");
     assert.equal(await bob.page.locator("#approve, #reject").count(), 0);
   });
 
@@ -106,11 +106,11 @@ test("people at work", async (t) => {
     const exported = JSON.parse(String(await alice.download("Export JSON")));
     assert.deepEqual([exported.length, exported[0].note], [26, '=SUM(1,"2") batch']);
 
-    const found = { "wallet=hot": 3, "state=denied": 2, "recipient=exchange-eth": 2, "text=发票": 1, "text=exchange-eth": 2, "text=0xEeee": 2, "text=25,000": 1, "text=usdc": 2, "until=2001-01-01": 0, "from=2999-01-01": 0 };
+    const found = { "wallet=hot": 3, "status=refused": 2, "recipient=exchange-eth": 2, "text=发票": 1, "text=exchange-eth": 2, "text=0xEeee": 2, "text=25,000": 1, "text=usdc": 2, "until=2001-01-01": 0, "from=2999-01-01": 0 };
     for (const [query, count] of Object.entries(found)) {
       assert.equal((await (await alice.page.request.get(`/console/payments.json?${query}`)).json()).length, count, query);
     }
-    for (const field of ["direction", "from", "state", "recipient", "asset", "min_amount", "after", "colour"]) {
+    for (const field of ["direction", "from", "status", "recipient", "asset", "min_amount", "after", "colour"]) {
       const refused = await alice.page.request.get(`/console/payments.csv?${field}='--`);
       assert.deepEqual([refused.status(), (await refused.json()).field], [400, field]);
     }
@@ -129,7 +129,7 @@ test("people at work", async (t) => {
     await alice.page.goto(`/console/requests/${id}`);
     assert.match(await alice.page.innerText("#paid-before"), /No confirmed SOL payment found\s+Only the newest/);
     await alice.page.locator("#signed-before", { hasText: "24 payments" }).waitFor();
-    assert.equal(await alice.page.locator("#shortfall, .balance").count(), 0, "this cluster has no books");
+    assert.equal(await alice.page.locator(".shortfall, .balance").count(), 0, "this cluster has no books");
     await alice.inspect("request-history");
     await cluster.as("carol", `reject ${id} --yes`);
   });
@@ -209,7 +209,6 @@ test("people at work", async (t) => {
   });
 
   await t.test("its author discards a proposal, until somebody else has signed", async () => {
-    await alice.page.waitForURL("/console/policy");
     await choose((draft) => draft);
     await alice.open("Propose it", "button");
     await alice.open("Discard", "button");
@@ -229,7 +228,7 @@ test("people at work", async (t) => {
     await alice.open("Freeze");
     await alice.page.getByLabel("Credential").selectOption("bob/passkey");
     await alice.press("Suspend with");
-    await alice.sees("The credential is suspended");
+    await alice.sees("Suspended for bob: Passkey");
     // The open page leaves by itself, which would abort a navigation of the next test.
     await bob.page.waitForURL(/sign-in/);
     assert.match((await bob.page.request.get("/")).url(), /sign-in/);
@@ -248,7 +247,7 @@ test("people at work", async (t) => {
   await t.test("suspended passkeys help to lift a freeze and reinstate where too few others can, and do nothing else", async () => {
     await bob.page.goto("/");
     await bob.press("Sign in with");
-    await bob.sees("or it is suspended");
+    await bob.sees("This passkey is suspended");
     // A suspended credential does not spare its holder's freeze the wait, so carol freezes.
     await cluster.as("carol", "freeze");
     await alice.page.goto("/console/freeze");
@@ -272,7 +271,7 @@ test("people at work", async (t) => {
     assert.match((await alice.post("invitations", { person: "alice" })).detail, /your passkey is suspended/);
     const tightening = await alice.post("proposals", { document: String(await alice.download("Download a draft")) });
     assert.equal((await alice.post("statements", { action: "policy", subject: tightening.location.slice(-64) })).status, 409);
-    const records = await alice.page.locator("#suspensions code").allInnerTexts();
+    const records = await alice.page.locator("#suspensions code").allTextContents();
     assert.equal(records.length, 4);
 
     for (const who of [alice, bob]) {

@@ -383,7 +383,10 @@ async fn simultaneous_signatures_at_two_coordinators_complete_the_quorum() {
 
     let text = addition(&first, 1, 1);
     one.open(&text, "alice").await.expect("opened");
-    assert_eq!(two.waiting("frank").await.changes[0].summary, "1 address for list payees");
+    assert_eq!(
+        two.waiting("frank").await.changes[0].summary,
+        "1 address for list payees (payee 0)"
+    );
     assert!(two.sign(consent(&text, "frank")).await.expect("installed").effective_ms > 0);
 
     let next = with_limit(&first, 30_000_000);

@@ -38,7 +38,7 @@ pub(crate) enum ProposalCommand {
         after_help = "Examples:\n  quorate proposal send policy-2.carol.statement\n  quorate proposal send alice.order bob.order"
     )]
     Send(ProposalSendArgs),
-    /// Discard your own proposal, unless somebody else has signed it
+    /// Discard your own proposal or a suspended colleague's, unless somebody else has signed it
     #[command(after_help = "Examples:\n  quorate proposal discard 3f9a")]
     Discard(ProposalDiscardArgs),
     /// Follow a key operation until it ends: missing signatures, then progress per key and node

@@ -13,7 +13,10 @@ use quorate_proto::{
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls, non_empty};
-use crate::collection::{Collection, MAX_NAMES};
+use crate::{
+    collection::{Collection, MAX_NAMES},
+    ending::{Ended, ProposalState},
+};
 
 /// Maximum changes in one list.
 const MAX_LISTED: usize = 100;
@@ -34,7 +37,24 @@ fn describe_operation(status: v1::OrderStatus) -> v1::WaitingItem {
     }
 }
 
+impl Api {
+    /// Returns whether a proposal is open, or else how it ended.
+    pub fn proposal_state(&self, id: [u8; 32]) -> BoxFuture<'_, Result<ProposalState, Failure>> {
+        Box::pin(self.engine.governance.proposal_state(id))
+    }
+}
+
 impl Calls {
+    /// Returns the proposals that have recently ended without taking effect, newest first.
+    pub fn ended_proposals(&self) -> BoxFuture<'_, Result<Vec<Ended>, Failure>> {
+        Box::pin(self.api.engine.governance.ended_proposals())
+    }
+
+    /// Returns the text of a proposal that has ended.
+    pub fn ended_proposal_text(&self, id: [u8; 32]) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(self.api.engine.governance.ended_proposal_text(id))
+    }
+
     /// Opens a proposal with one or more consents.
     pub fn open_proposal(
         &self,

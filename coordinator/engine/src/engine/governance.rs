@@ -53,7 +53,7 @@ pub(crate) struct Governance {
     deadlines: Arc<Deadlines>,
     stopping: CancellationToken,
     policies: policies::RecordCache,
-    addition_sizes: proposals::AdditionSizes,
+    proposed_additions: proposals::ProposedAdditions,
     replication: parking_lot::Mutex<replication::ReplicationState>,
     /// Held during a round of voting. Take it before `admin`.
     voting: tokio::sync::Mutex<voting::Exchanges>,
@@ -87,7 +87,7 @@ impl Governance {
             stopping: resources.stopping.clone(),
             policies: policies::RecordCache::load(cluster, documents, &actions, history)?,
             replication: parking_lot::Mutex::default(),
-            addition_sizes: proposals::AdditionSizes::default(),
+            proposed_additions: proposals::ProposedAdditions::default(),
             voting: tokio::sync::Mutex::default(),
             held_by_voters: parking_lot::Mutex::default(),
             admin: tokio::sync::Mutex::default(),

@@ -2,10 +2,14 @@
 //! submitted with a full quorum.
 
 /// Maximum number of open proposals per person: enough for the additions that fill an address book.
+/// As many of a person's ended proposals are kept.
 pub const PER_AUTHOR: usize = 32;
 
+/// The time for which an ended proposal is kept.
+pub const KEPT_MS: u64 = 7 * 24 * 3_600_000;
+
 /// A policy version or an address-book addition proposed for signing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Proposal {
     /// Its hash.
     pub id: [u8; 32],
@@ -34,16 +38,29 @@ pub struct Consent {
     pub expires_ms: u64,
 }
 
+/// The end of a proposal that did not get its quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ending {
+    /// The proposal, as it was read.
+    pub proposal: Proposal,
+    /// The time at which it ended, Unix milliseconds.
+    pub ended_ms: u64,
+    /// Its description, which the store does not read.
+    pub summary: String,
+}
+
 /// A change to the collected proposals and statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Step {
     /// Stores a statement, replacing that person's earlier one.
     Consent(Consent),
-    /// As [`Self::Drop`], but does nothing if anybody other than this person has signed.
-    Discard([u8; 32], String),
+    /// As [`Self::End`], but does nothing if anybody other than these people has signed.
+    Discard(Ending, Vec<String>),
     /// Deletes a subject with its statements.
     Drop([u8; 32]),
-    /// Stores a document and deletes those based on another policy.
+    /// Moves a proposal to the ended ones, and deletes its statements.
+    End(Ending),
+    /// Stores a document.
     Propose(Proposal, String),
 }

@@ -47,6 +47,8 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/closing.sql"),
     include_str!("sqlite/books.sql"),
     include_str!("sqlite/renewals.sql"),
+    include_str!("sqlite/ended_proposals.sql"),
+    include_str!("address_parts.sql"),
 ];
 
 /// Size of the writer's page cache. It holds the inner pages of all indexes of a large store.

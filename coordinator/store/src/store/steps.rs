@@ -314,14 +314,20 @@ impl Store {
         self.runner.write(move |db| proposals::step(db, &step, now_ms))
     }
 
-    /// Returns the proposals based on a policy, oldest first, and all statements that await their
-    /// quorum.
-    pub fn proposals(
-        &self,
-        base: [u8; 32],
-        now_ms: u64,
-    ) -> Answer<'_, (Vec<Proposal>, Vec<Consent>)> {
-        self.runner.read(move |db| proposals::open(db, base, now_ms))
+    /// Returns the proposals that are not stored as ended, oldest first, and all statements that
+    /// await their quorum.
+    pub fn proposals(&self, now_ms: u64) -> Answer<'_, (Vec<Proposal>, Vec<Consent>)> {
+        self.runner.read(move |db| proposals::open(db, now_ms))
+    }
+
+    /// Returns the summaries of the proposals that ended after a time, oldest first.
+    pub fn ended_proposals(&self, since_ms: u64) -> Answer<'_, Vec<String>> {
+        self.runner.read(move |db| proposals::ended(db, since_ms))
+    }
+
+    /// The text of an ended proposal.
+    pub fn ended_proposal_text(&self, id: [u8; 32]) -> Answer<'_, String> {
+        self.runner.read(move |db| proposals::ended_document(db, id))
     }
 
     /// The text of a proposal.

@@ -21,7 +21,7 @@ const HOUR: u64 = 3_600_000;
 /// Turns the newest SQLite layout into the one before closing.
 const SQLITE_DOWNGRADE: &str = "DROP TABLE transfer_closing; ALTER TABLE transfer ADD COLUMN waive_until_ms INTEGER; \
     DROP TABLE book; DROP TABLE book_page; DROP TABLE book_total; DROP TABLE book_day; DROP TABLE book_account; \
-    DROP TABLE book_row; DROP TABLE quote; DROP TABLE renewal_file; \
+    DROP TABLE book_row; DROP TABLE quote; DROP TABLE renewal_file; DROP TABLE ended_proposal; \
     CREATE INDEX transfer_unwaived ON transfer (waive_until_ms) WHERE waive_until_ms IS NOT NULL; PRAGMA user_version = 13;";
 
 /// Ends transfers as an earlier release did.

@@ -8,7 +8,8 @@ use crate::store::{Backend, PostgresBackend, SqliteBackend, books, new, wait};
 
 const TABLES: &str = "DROP TABLE transfer_closing; DROP TABLE transfer; DROP TABLE transfer_link; DROP TABLE request_hash; DROP TABLE relayer_lease; DROP TABLE balance; \
     DROP TABLE allowance_report; DROP TABLE revocation; DROP TABLE book; DROP TABLE book_page; DROP TABLE book_total; \
-    DROP TABLE book_day; DROP TABLE book_account; DROP TABLE book_row; DROP TABLE quote; DROP TABLE renewal_file;";
+    DROP TABLE book_day; DROP TABLE book_account; DROP TABLE book_row; DROP TABLE quote; DROP TABLE renewal_file; \
+    DROP TABLE ended_proposal;";
 
 /// Stores a raw request, has `downgrade` remove the tables of transfers, and opens the store again.
 async fn is_migrated(backend: &dyn Backend, downgrade: impl FnOnce()) {

@@ -1,8 +1,9 @@
 //! The calls of the address book page. An addition becomes a proposal; a removal is signed at once.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use base64::prelude::*;
+use quorate_coordinator_engine::{clock, collection::Subject};
 use quorate_formats::address_book::{
     entry::{EntryFields, read_address, select_list},
     import::read_entries,
@@ -13,11 +14,11 @@ use quorate_policy::{
         PolicyHash,
         address_book::{
             entry::{AddressListEntry, Recipient},
-            record::{Header, RecordKind, Removal},
+            record::{Addition, Header, Removal},
         },
         address_list::ListId,
     },
-    records::{RecordId, addresses::AddressRecord},
+    records::{Moment, RecordId, addresses::AddressRecord},
     statement::{SignedStatement, Statement, signed_hash},
 };
 use quorate_proto::v1::{self, FailureCode};
@@ -25,7 +26,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    display, internal, proposals, refuse,
+    display, internal, proposals, refuse, run_blocking,
     sign_in::Answer,
     visit::{Outcome, Visit, json},
 };
@@ -54,15 +55,29 @@ struct Proposed {
     already_listed: usize,
 }
 
-/// Opens proposals for the entries that a list lacks.
+/// Opens proposals for the entries that a list lacks, unless the same ones are open already.
 async fn propose(
     visit: &Visit,
     list: ListId,
     entries: Vec<AddressListEntry>,
 ) -> Result<Proposed, Problem> {
     let draft = visit.calls.draft_additions(list, entries).await?;
+    let open = visit.calls.collections().await?;
+    let proposed_already = |new: &Addition| {
+        open.iter().find(|change| {
+            matches!(&change.subject, Subject::Addition { addition, .. }
+                if addition.header.list == new.header.list
+                    && addition.entries == new.entries
+                    && addition.restores == new.restores)
+        })
+    };
+
     let mut ids = Vec::new();
     for addition in draft.additions {
+        if let Some(change) = proposed_already(&addition) {
+            ids.push(PolicyHash::from_bytes(change.id));
+            continue;
+        }
         let text = String::from_utf8(addition.render()).map_err(internal)?;
         match proposals::open(visit, text).await {
             Ok(id) => ids.push(id),
@@ -80,8 +95,9 @@ async fn propose(
 pub(super) async fn add(visit: Visit, new: NewEntry) -> Outcome {
     let NewEntry { list, address, label, chain, assets, tag } = &new;
     let list = select_list(visit.document(), list)?;
-    let entry =
-        EntryFields { address, label, chain, assets, tag }.resolve(visit.document(), list)?;
+    let entry = EntryFields { address, label, chain, assets, tag }.resolve(visit.document(), list);
+    // The usual hint names a field of the call.
+    let entry = entry.map_err(|error| Problem::from(error).hint(""))?;
     let proposed = propose(&visit, list.id.clone(), vec![entry]).await?;
     let id = proposed.ids.first().ok_or_else(|| {
         refuse(FailureCode::Conflict, "the list has this entry already", "search for its address")
@@ -102,7 +118,8 @@ pub(super) struct Upload {
 pub(super) async fn import(visit: Visit, upload: Upload) -> Outcome {
     let policy = Arc::clone(&visit.policy);
     let read = move || {
-        let bad_file = |cause: String| Problem::malformed("file", cause).hint("");
+        let bad_file =
+            |cause: String| Problem::malformed("file", cause.replace('`', "\"")).hint("");
         let bytes =
             BASE64_STANDARD.decode(&upload.file).map_err(|error| bad_file(error.to_string()))?;
         if bytes.len() > MAX_FILE {
@@ -172,12 +189,48 @@ pub(super) struct SignedRemoval {
     answer: Answer,
 }
 
+/// Names the places that allow a recipient, apart from one list.
+pub(super) fn places_allowing(
+    visit: &Visit,
+    recipient: &Recipient,
+    except: &ListId,
+) -> Vec<String> {
+    let t = visit.guest.t;
+    let now = Moment::of_wall(clock::now_ms());
+    let lists = visit.calls.governance_records().lists_with(recipient, &now);
+    let others = lists.iter().filter(|list| *list != except);
+    let mut places = Vec::from_iter(others.map(|list| t.one("addresses.the_list", list)));
+
+    let mut in_policy = visit.document().addresses().iter();
+    if in_policy.any(|entry| entry.chain == recipient.chain && entry.to == recipient.address) {
+        places.push(t.say("addresses.the_policy").to_owned());
+    }
+    places
+}
+
+/// Says where the recipients of a removal stay allowed; empty if nowhere.
+fn remaining(visit: &Visit, removal: &Removal) -> String {
+    let records = visit.calls.governance_records();
+    let additions =
+        Vec::from_iter(removal.additions.iter().filter_map(|id| records.accepted_addition(id)));
+    let entries = additions.iter().flat_map(|accepted| &accepted.addition.entries);
+    let recipients = entries.map(|entry| &entry.recipient).chain(&removal.recipients);
+    let places: BTreeSet<String> = recipients
+        .flat_map(|recipient| places_allowing(visit, recipient, &removal.header.list))
+        .collect();
+
+    let t = visit.guest.t;
+    if places.is_empty() { String::new() } else { t.one("addresses.remaining", t.list(places)) }
+}
+
 pub(super) async fn remove(visit: Visit, given: SignedRemoval) -> Outcome {
     let t = visit.guest.t;
     let assertion = given.answer.assertion()?;
-    if RecordKind::of(given.removal.as_bytes()) != Some(RecordKind::Removal) {
+    let text = given.removal.clone();
+    let record = run_blocking(move || AddressRecord::parse(text.as_bytes())).await?;
+    let Ok(AddressRecord::Removal(removal)) = record else {
         return Err(Problem::malformed("removal", "the document is not a removal"));
-    }
+    };
     let signed = SignedStatement::with_assertion(given.text.into_bytes(), &assertion);
     let signed = signed.map_err(Problem::invalid("text"))?;
     visit.me.verify(&signed_hash(signed.body()), &assertion)?;
@@ -187,5 +240,6 @@ pub(super) async fn remove(visit: Visit, given: SignedRemoval) -> Outcome {
     let nodes = visit.calls.submit_address_record(request).await?.nodes;
     let lacking = nodes.iter().filter(|node| node.failure.is_some());
     let lacking = display::nodes(t, lacking.map(|node| node.index));
-    Ok(json(&json!({"message": t.say("done.removed"), "lacking": lacking})))
+    let remaining = run_blocking(move || remaining(&visit, &removal)).await?;
+    Ok(json(&json!({"message": t.say("done.removed"), "lacking": lacking, "remaining": remaining})))
 }

@@ -23,14 +23,16 @@ use quorate_policy::{
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
 
-pub(super) use self::listing::AdditionSizes;
+pub(super) use self::listing::ProposedAdditions;
 use super::{Governance, decode_statement, verify_statement};
 use crate::{
     clock,
     collection::{Collection, Signers, Subject, describe_policy},
+    ending::{Cause, Ended},
     error::malformed,
 };
 
+mod endings;
 mod listing;
 mod validation;
 
@@ -166,12 +168,23 @@ impl Governance {
         id: &[u8; 32],
         person: &str,
     ) -> Result<(), Failure> {
-        if !self.collection(id).await?.ok_or_else(not_open)?.may_discard(person) {
-            let message = "you can discard only your own proposal, if nobody else has signed it and it does not veto a pending version";
+        let open = self.collection(id).await?.ok_or_else(not_open)?;
+        let (Some(proposal), Some(topic), true) =
+            (open.proposal(), open.topic(), open.may_discard(person))
+        else {
+            let message = "you can discard only your own proposal or a suspended colleague's, if nobody else has signed it and it does not veto a pending version";
             return Err(Failure::new(FailureCode::NotAuthorised, message).hint("let it expire"));
-        }
+        };
 
-        self.update_proposals(Step::Discard(*id, person.to_owned())).await?;
+        let ended = Ended {
+            id: *id,
+            topic,
+            author: Some(proposal.author.clone()),
+            cause: Cause::Discarded { by: person.to_owned() },
+            at_ms: clock::now_ms(),
+        };
+        let signers = open.signed_by.iter().cloned().collect();
+        self.update_proposals(Step::Discard(endings::ending(proposal, &ended)?, signers)).await?;
         if self.collection(id).await?.is_some() {
             let failure = Failure::new(FailureCode::Conflict, "somebody has just signed it");
             return Err(failure.hint("let it expire"));
@@ -310,10 +323,8 @@ impl Governance {
         let Some(proposal) = collection.proposal() else {
             return Ok(());
         };
-        // Obsolete proposals are not listed, so their authors could not free these slots.
-        for id in self.obsolete_proposals(&proposal.base).await? {
-            self.update_proposals(Step::Drop(id)).await?;
-        }
+        // Lapsed proposals cannot be discarded, so their authors could not free these slots.
+        self.retire_proposals().await?;
         self.update_proposals(Step::Propose(proposal.clone(), text)).await?;
         let id = hex::encode(proposal.id);
         let author = &proposal.author;

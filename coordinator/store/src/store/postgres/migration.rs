@@ -14,8 +14,8 @@ use super::{
 /// Applied in order, once each; the table `layout` counts the applied ones.
 const MIGRATIONS: &[&str] = &[include_str!("schema.sql")];
 
-/// Applied if the named table is missing. They do not raise the layout version, so earlier builds
-/// still start on the database.
+/// Applied if the named table or index is missing. They do not raise the layout version, so earlier
+/// builds still start on the database.
 const ADDITIONS: &[(&str, &str)] = &[
     ("sign_count", include_str!("sign_count.sql")),
     ("payment", include_str!("search.sql")),
@@ -26,6 +26,8 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("transfer_closing", include_str!("closing.sql")),
     ("book", include_str!("books.sql")),
     ("renewal_file", include_str!("renewals.sql")),
+    ("ended_proposal", include_str!("ended_proposals.sql")),
+    ("deposit_by_end", include_str!("../address_parts.sql")),
 ];
 
 /// The deadline of one file, whose statements may each take the whole `statement_timeout`.

@@ -1,14 +1,12 @@
 // The actions of the address book page.
 import { refresh } from "./live.js";
-import { Refusal, element, notify, post } from "./page.js";
+import { Refusal, element, notify, post, postAndGo } from "./page.js";
 import { signRemoval } from "./passkey.js";
 
 /** @param {string} id Of a form. */
 const fields = (id) => Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (element(id))));
 
-export async function addAddress() {
-  location.assign((await post("addresses/add", fields("add"))).location ?? "/");
-}
+export const addAddress = () => postAndGo("addresses/add", fields("add"));
 
 /** Sends the file's bytes: the server detects their encoding, as the command line does. @param {DOMStringMap} data */
 export async function importAddresses({ limit }) {
@@ -27,7 +25,8 @@ export async function importAddresses({ limit }) {
 
 /** @param {DOMStringMap} data */
 export async function remove({ list = "", addition = "", chain = "", address = "", tag = "" }) {
-  const { message, lacking } = await signRemoval({ list, addition, chain, address, tag });
-  notify(lacking ? new Refusal("script.removed_partly", lacking) : message);
+  const { message, lacking, remaining } = await signRemoval({ list, addition, chain, address, tag });
+  if (lacking) notify(new Refusal("script.removed_partly", `${lacking}\n${remaining}`));
+  else notify(remaining ? new Refusal("script.removed_here", remaining) : message);
   await refresh();
 }

@@ -13,7 +13,8 @@ export async function propose() {
   await postAndGo("proposals", { document: text });
 }
 
-export const withdraw = () => postAndGo("withdrawals", {});
+/** @param {DOMStringMap} data */
+export const withdraw = ({ pending }) => postAndGo("withdrawals", { pending });
 
 /** @param {DOMStringMap} data */
 export const discard = ({ subject }) => postAndGo(`proposals/${subject}/discard`, {});

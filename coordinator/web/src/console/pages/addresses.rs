@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
-use quorate_coordinator_engine::collection::Subject;
+use quorate_coordinator_engine::{collection::Subject, ending::Topic};
 use quorate_formats::address_book::entry::search_text;
 use quorate_policy::{
     chain::Chain,
@@ -14,8 +14,9 @@ use quorate_policy::{
 use super::inbox::Item;
 use crate::{
     console::{
-        addresses::MAX_FILE,
+        addresses::{MAX_FILE, places_allowing},
         display::{self, Fact, Mark, Time, Tone},
+        proposals::EndedList,
         quorum,
         text::Text,
         visit::{Outcome, Visit},
@@ -38,6 +39,7 @@ struct Page<'a> {
     states: Vec<Fact>,
     /// The additions that collect signatures.
     items: Vec<Item>,
+    ended: EndedList,
     rows: Vec<Row>,
     total: usize,
     next: Option<EntryId>,
@@ -57,6 +59,8 @@ struct Row {
     state: Mark,
     /// The end of its delay, while it waits.
     usable: Option<Time>,
+    /// The other places that allow its recipient.
+    elsewhere: Vec<String>,
     may_remove: bool,
 }
 
@@ -78,7 +82,7 @@ impl Search {
             if text.is_empty() {
                 return Ok(None);
             }
-            let invalid = || Problem::malformed(field, format!("invalid value for `{field}`"));
+            let invalid = || Problem::malformed(field, "this link is not valid; search again");
             parse(text).map(Some).ok_or_else(invalid)
         }
 
@@ -120,6 +124,7 @@ fn row(visit: &Visit, listed: ListedEntry) -> Row {
         assets: t.list(entry.assets.iter().map(name)),
         state: state(t, listed.state),
         usable: (listed.state == EntryState::Waiting).then(|| Time::until(listed.effective_ms)),
+        elsewhere: places_allowing(visit, &entry.recipient, &listed.list),
         may_remove: !is_gone && visit.may_remove(&listed.list),
         listed,
     }
@@ -130,6 +135,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let search = Search::read(visit.guest.uri.query())?;
     let found = visit.calls.address_entries(search.to_query()?).await?;
     let quorums = quorum::open(&visit).await?;
+    let ended = EndedList::load(&visit, |topic| matches!(topic, Topic::Addition { .. })).await?;
     let additions = quorums
         .iter()
         .filter(|quorum| matches!(quorum.collection.subject, Subject::Addition { .. }));
@@ -150,6 +156,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
             .map(|choice| Fact::new(state(t, choice).text, choice.as_str()))
             .into(),
         items: additions.map(|quorum| Item::of_quorum(t, quorum)).collect(),
+        ended,
         rows: found.entries.into_iter().map(|listed| row(&visit, listed)).collect(),
         total: found.total,
         next: found.next,

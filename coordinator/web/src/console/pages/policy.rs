@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use askama::Template;
+use quorate_coordinator_engine::{clock, ending::Topic};
 use quorate_policy::{
     compare::describe,
-    document::{self, Document, Effect},
+    document::{Document, Effect},
 };
 use quorate_proto::v1::Suspended;
 
@@ -17,7 +18,9 @@ use crate::{
     console::{
         changes::{Changes, Wording},
         display::{self, Fact, Mark, Time, Tone},
-        enrolment, internal,
+        internal,
+        people::People,
+        proposals::EndedList,
         quorum::{self, Quorum},
         run_blocking,
         text::Text,
@@ -50,8 +53,9 @@ struct Page {
     text: String,
     pending: Option<Pending>,
     items: Vec<Item>,
+    ended: EndedList,
     rules: Vec<Rule>,
-    people: Vec<Person>,
+    people: People,
     authority: [Fact; 4],
     has_safe_meanings: bool,
     governs: bool,
@@ -60,10 +64,13 @@ struct Page {
     vetoes: Vec<Veto>,
 }
 
-struct Pending {
-    version: u64,
-    from: Time,
-    changes: Changes,
+pub(super) struct Pending {
+    pub(super) version: u64,
+    hash: String,
+    pub(super) from: Time,
+    /// Whether its delay has ended, so that it waits only for the nodes' votes.
+    is_due: bool,
+    pub(super) changes: Changes,
 }
 
 struct Rule {
@@ -73,21 +80,20 @@ struct Rule {
     facts: Vec<Fact>,
 }
 
-struct Person {
-    id: String,
-    groups: String,
-    credentials: String,
-    may_invite: bool,
-}
-
-fn pending(visit: &Visit) -> Result<Option<Pending>, Problem> {
+pub(super) fn pending(visit: &Visit) -> Result<Option<Pending>, Problem> {
     let version = visit.calls.policy_state().pending_version;
     if version == 0 {
         return Ok(None);
     }
     let info = visit.calls.policy(version)?;
     let changes = Changes::new(visit, &Document::parse(&info.document).map_err(internal)?);
-    Ok(Some(Pending { version, from: Time::until(info.effective_ms), changes }))
+    Ok(Some(Pending {
+        version,
+        hash: hex::encode(&info.hash),
+        from: Time::until(info.effective_ms),
+        is_due: info.effective_ms <= clock::now_ms(),
+        changes,
+    }))
 }
 
 /// Lists the rules, then the budgets.
@@ -122,27 +128,6 @@ fn rules(t: Text, document: &Document) -> Vec<Rule> {
     rules.chain(budgets).collect()
 }
 
-fn person(visit: &Visit, person: &document::Person) -> Person {
-    let t = visit.guest.t;
-    let document = visit.document();
-    let credentials = person.credentials.iter().map(|(id, key)| {
-        let is_in_force = document.credential(person.id.as_str(), id.as_str()).is_some();
-        let kind = t.name("credential", key.kind());
-        let name = match id.as_str() {
-            "key" | "passkey" => kind.to_owned(),
-            _ => t.fill("credential.named", &[&kind, id]),
-        };
-        if is_in_force { name } else { t.one("credential.suspended", name) }
-    });
-    Person {
-        id: person.id.to_string(),
-        groups: t.list(&person.groups),
-        credentials: t.list(credentials),
-        may_invite: !visit.me.suspended
-            && enrolment::may_invite(document, &visit.me.person, &person.id),
-    }
-}
-
 /// Lists the suspended credentials, each with the record id by which a policy reinstates it.
 fn suspensions(visit: &Visit) -> Vec<Fact> {
     let fact = |Suspended { person, credential, record, .. }| {
@@ -151,7 +136,7 @@ fn suspensions(visit: &Visit) -> Vec<Fact> {
     visit.calls.suspended_in_policy().into_iter().map(fact).collect()
 }
 
-fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
+fn page(visit: &Visit, quorums: &[Quorum], ended: EndedList) -> Result<Page, Problem> {
     let t = visit.guest.t;
     let document = visit.document();
     let authority = document.authority();
@@ -166,8 +151,9 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
         text: String::from_utf8_lossy(&info.document).into_owned(),
         pending: pending(visit)?,
         items: proposed.map(|quorum| Item::of_quorum(t, quorum)).collect(),
+        ended,
         rules: rules(t, document),
-        people: document.people().values().map(|enrolled| person(visit, enrolled)).collect(),
+        people: People::new(visit),
         suspensions: suspensions(visit),
         authority: [
             Fact::new(t.say("policy.tighten"), display::clause(t, &authority.tighten)),
@@ -184,7 +170,8 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let quorums = quorum::open(&visit).await?;
+    let ended = EndedList::load(&visit, |topic| !matches!(topic, Topic::Addition { .. })).await?;
     let asking = Arc::clone(&visit);
-    let page = run_blocking(move || page(&asking, &quorums)).await??;
+    let page = run_blocking(move || page(&asking, &quorums, ended)).await??;
     visit.show("policy", page.t.say("section.policy"), &page).await
 }

@@ -1,26 +1,35 @@
-//! The page of a policy version or an address-book addition that is collecting signatures.
+//! The page of a proposal: a policy version or an address-book addition.
+//!
+//! It stays when the proposal ends and then shows the outcome. A redirect could overtake the answer
+//! to the last signature.
 
 use std::sync::Arc;
 
 use askama::Template;
 use axum::response::{IntoResponse as _, Redirect};
-use quorate_coordinator_engine::{clock, collection::Subject};
+use quorate_coordinator_engine::{collection::Subject, ending::ProposalState};
 use quorate_coordinator_store::store::proposals::Proposal;
 use quorate_policy::{
-    document::{Document, address_book::entry::AddressListEntry},
+    document::{
+        Document,
+        address_book::{entry::AddressListEntry, record::Addition},
+    },
     records::{
-        Moment, RecordId,
+        RecordId,
         addresses::{AddressRecord, WarningKind},
     },
 };
+use quorate_proto::v1::FailureCode;
 
-use super::inbox::addition_title;
+use super::policy::{self, Pending};
 use crate::{
     console::{
         changes::Changes,
-        display, internal,
-        quorum::{self, Quorum},
-        run_blocking,
+        display::{self, Time},
+        internal,
+        proposals::EndedView,
+        quorum::{self, Cancels, Quorum},
+        refuse, run_blocking,
         text::Text,
         visit::{Outcome, Visit},
     },
@@ -31,14 +40,36 @@ use crate::{
 #[template(path = "proposal.html")]
 struct Page {
     t: Text,
+    id: String,
     title: String,
     author: String,
-    withdraws: bool,
-    cancels: Vec<String>,
+    withdraws: Option<Pending>,
+    cancels: Option<Cancels>,
     changes: Option<Changes>,
     addition: Option<AdditionView>,
     text: String,
-    quorum: Quorum,
+    deadline: Option<Time>,
+    quorum: Option<Quorum>,
+    ended: Option<EndedView>,
+}
+
+impl Page {
+    fn new(t: Text, id: [u8; 32], title: String, author: String, text: String) -> Self {
+        Self {
+            t,
+            id: hex::encode(id),
+            title,
+            author,
+            withdraws: None,
+            cancels: None,
+            changes: None,
+            addition: None,
+            text,
+            deadline: None,
+            quorum: None,
+            ended: None,
+        }
+    }
 }
 
 struct AdditionView {
@@ -59,19 +90,6 @@ pub(super) fn author(t: Text, proposal: &Proposal) -> String {
     t.one(key, &proposal.author)
 }
 
-/// Lists what a policy version cancels, apart from a pending version.
-fn cancels(visit: &Visit, new: &Document, other_proposals: usize) -> Vec<String> {
-    let now = Moment::of_wall(clock::now_ms());
-    let additions = visit.calls.governance_records().additions_vetoed_by(new, &now).len();
-    let counts = [
-        ("proposal.cancels_proposals", other_proposals),
-        ("proposal.cancels_additions", additions),
-        ("proposal.cancels_approvals", visit.calls.approved_requests()),
-    ];
-    let cancelled = counts.into_iter().filter(|(_, count)| *count > 0);
-    cancelled.map(|(key, count)| visit.guest.t.count(key, count)).collect()
-}
-
 fn entry_view(visit: &Visit, entry: &AddressListEntry) -> EntryView {
     let t = visit.guest.t;
     let recipient = &entry.recipient;
@@ -87,16 +105,18 @@ fn entry_view(visit: &Visit, entry: &AddressListEntry) -> EntryView {
     }
 }
 
-async fn addition_view(visit: &Visit, text: &str) -> Result<AdditionView, Problem> {
-    let AddressRecord::Addition(addition) =
-        AddressRecord::parse(text.as_bytes()).map_err(internal)?
-    else {
-        return Err(internal("a stored proposal is a removal"));
-    };
+async fn addition_view(visit: &Visit, addition: &Addition) -> Result<AdditionView, Problem> {
     let t = visit.guest.t;
-    let mut entries: Vec<_> =
-        addition.entries.iter().map(|entry| entry_view(visit, entry)).collect();
-    for warning in visit.calls.address_warnings(addition.entries).await? {
+    let records = visit.calls.governance_records();
+    let mut entries = Vec::new();
+    for entry in &addition.entries {
+        let mut view = entry_view(visit, entry);
+        if records.removal_against(addition, entry).is_some() {
+            view.warnings.push(t.say("proposal.removed_since").to_owned());
+        }
+        entries.push(view);
+    }
+    for warning in visit.calls.address_warnings(addition.entries.clone()).await? {
         let key = match warning.kind {
             WarningKind::SimilarLabel => "proposal.similar_label",
             WarningKind::SimilarAddress if warning.other_label.is_empty() => {
@@ -118,54 +138,82 @@ async fn addition_view(visit: &Visit, text: &str) -> Result<AdditionView, Proble
     Ok(AdditionView { warnings, entries })
 }
 
-fn page(visit: &Visit, quorum: Quorum, text: String, others: usize) -> Result<Page, Problem> {
+/// Builds the page of an open proposal, without the entries of an addition.
+fn open_page(
+    visit: &Visit,
+    mut quorum: Quorum,
+    others: &[Quorum],
+    text: String,
+) -> Result<Page, Problem> {
     let t = visit.guest.t;
-    let proposal = quorum.collection.proposal();
-    let mut page = Page {
-        t,
-        title: String::new(),
-        author: proposal.map(|proposal| author(t, proposal)).unwrap_or_default(),
-        withdraws: false,
-        cancels: Vec::new(),
-        changes: None,
-        addition: None,
-        text,
-        quorum,
-    };
+    let collection = &quorum.collection;
+    let author = collection.proposal().map(|proposal| author(t, proposal)).unwrap_or_default();
+    let mut page = Page::new(t, collection.id, quorum.title(), author, text);
+    page.deadline = quorum.deadline_ms().map(Time::until);
 
-    match &page.quorum.collection.subject {
-        Subject::Policy { version, replaces_pending, .. } => {
-            let new = Document::parse(page.text.as_bytes()).map_err(internal)?;
+    if let Subject::Policy { version, replaces, .. } = collection.subject {
+        let new = Document::parse(page.text.as_bytes()).map_err(internal)?;
+        let changes = Changes::new(visit, &new);
+        if replaces.is_some() {
+            page.withdraws = policy::pending(visit)?;
+        } else {
             page.title = t.one("proposal.title", version);
-            page.withdraws = *replaces_pending;
-            page.cancels = cancels(visit, &new, others);
-            page.changes = Some(Changes::new(visit, &new));
         }
-        Subject::Addition { size, .. } => {
-            page.title = addition_title(t, size.entries, &size.list);
+        if replaces.is_none() || !changes.list.is_empty() {
+            page.changes = Some(changes);
         }
-        Subject::Unfreeze(_) => {}
+        page.cancels = Some(Cancels::new(visit, &new, others));
+        quorum.not_before_ms = new.not_before_ms();
     }
+    page.quorum = Some(quorum);
     Ok(page)
+}
+
+fn ended_page(visit: &Visit, id: [u8; 32], ended: EndedView, text: String) -> Page {
+    let mut page = Page::new(visit.guest.t, id, ended.title.clone(), ended.author.clone(), text);
+    page.ended = Some(ended);
+    if let Ok(AddressRecord::Addition(addition)) = AddressRecord::parse(page.text.as_bytes()) {
+        let entries = addition.entries.iter().map(|entry| entry_view(visit, entry)).collect();
+        page.addition = Some(AdditionView { warnings: Vec::new(), entries });
+    } else {
+        page.changes = past_changes(visit, &page.text);
+    }
+    page
+}
+
+/// Compares a document with the version that it was written against.
+fn past_changes(visit: &Visit, text: &str) -> Option<Changes> {
+    let new = Document::parse(text.as_bytes()).ok()?;
+    let records = visit.calls.governance_records();
+    let (base, _) = records.accepted(&RecordId::from_bytes(*new.prev_hash()?.as_bytes()))?;
+    let old = Document::parse(&base.version()?.document).ok()?;
+    Some(Changes::between(visit, &old, &new))
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let id = visit.id()?;
     let mut open = quorum::open(&visit).await?;
     open.retain(|quorum| quorum.collection.proposal().is_some());
-    let others = open.len().saturating_sub(1);
-    let Some(quorum) = open.into_iter().find(|quorum| quorum.collection.id == id) else {
-        // The proposal is complete, discarded or superseded; these pages show the current state.
-        let added = visit.calls.governance_records().accepted_addition(&RecordId::from_bytes(id));
-        let next = if added.is_some() { "/console/addresses" } else { "/console/policy" };
-        return Ok(Redirect::to(next).into_response());
-    };
-    let text = visit.calls.proposal_text(id).await?;
+    let found = open.extract_if(.., |quorum| quorum.collection.id == id).next();
+
     let asking = Arc::clone(&visit);
-    let mut page = run_blocking(move || page(&asking, quorum, text, others)).await??;
-    if matches!(page.quorum.collection.subject, Subject::Addition { .. }) {
-        page.addition = Some(addition_view(&visit, &page.text).await?);
-    }
+    let page = if let Some(quorum) = found {
+        let addition = match &quorum.collection.subject {
+            Subject::Addition { addition, .. } => Some(addition_view(&visit, addition).await?),
+            Subject::Policy { .. } | Subject::Unfreeze(_) => None,
+        };
+        let text = visit.calls.proposal_text(id).await?;
+        Page { addition, ..run_blocking(move || open_page(&asking, quorum, &open, text)).await?? }
+    } else if visit.me.suspended {
+        // A suspended passkey may read only the proposals in whose quorum it counts.
+        return Ok(Redirect::to("/console/policy").into_response());
+    } else if let ProposalState::Ended(ended) = visit.api().proposal_state(id).await? {
+        let ended = EndedView::new(&visit, &ended);
+        let text = visit.calls.ended_proposal_text(id).await?;
+        run_blocking(move || ended_page(&asking, id, ended, text)).await?
+    } else {
+        return Err(refuse(FailureCode::Unknown, visit.guest.t.say("ended.unknown"), ""));
+    };
 
     let section = if page.addition.is_some() { "addresses" } else { "policy" };
     visit.show(section, &page.title, &page).await

@@ -15,9 +15,12 @@ use quorate_coordinator_store::{
 };
 use quorate_policy::{
     cluster::ClusterFile,
-    document::{Clause, address_book::record::RecordKind},
+    document::{
+        Clause,
+        address_book::record::{Addition, RecordKind},
+    },
     governance::{Change, Installed},
-    records::{GovernanceRecord, Moment, RecordId, RecordSet, addresses::AddressRecord},
+    records::{GovernanceRecord, Moment, RecordId, addresses::AddressRecord},
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
 use sha2::{Digest as _, Sha256};
@@ -32,7 +35,8 @@ use super::{
 use crate::{
     clock,
     collection::{
-        AdditionSize, Collection, MAX_NAMES, Signers, Subject, describe_policy, describe_unfreeze,
+        Collection, MAX_NAMES, PendingVersion, Signers, Subject, describe_addition,
+        describe_policy, describe_unfreeze,
     },
     error::malformed,
 };
@@ -42,61 +46,44 @@ pub(super) const NO_POLICY: [u8; 32] = [0; 32];
 /// The shortest prefix by which a proposal can be named, in hexadecimal digits.
 const MIN_PREFIX: usize = 4;
 
-/// The size of each open proposal that is an addition, and `None` for each policy, so that a
-/// listing reads no document twice. An id is the hash of the document, so no entry goes stale.
-pub(in crate::engine::governance) type AdditionSizes =
-    Mutex<BTreeMap<[u8; 32], Option<AdditionSize>>>;
+/// Each stored proposal that is an addition, and `None` for each policy, so that a listing reads no
+/// document twice. An id is the hash of the document, so no entry goes stale.
+pub(in crate::engine::governance) type ProposedAdditions =
+    Mutex<BTreeMap<[u8; 32], Option<Arc<Addition>>>>;
 
-/// A stored proposal.
-struct OpenProposal {
-    proposal: Proposal,
+/// A proposal in the store. It may have been installed, or have lapsed.
+pub(super) struct StoredProposal {
+    pub(super) proposal: Proposal,
     /// `None` for a policy version.
-    addition: Option<AdditionSize>,
-}
-
-impl OpenProposal {
-    /// Returns whether it can no longer be installed: it was installed by other means, or it is a
-    /// loosening of a policy whose successor is already pending.
-    fn is_obsolete(&self, records: &RecordSet) -> bool {
-        let loosens_policy = self.addition.is_none() && self.proposal.loosens;
-        records.follows(&RecordId::from_bytes(self.proposal.id))
-            || (loosens_policy && records.pending(&now()).is_some())
-    }
+    pub(super) addition: Option<Arc<Addition>>,
 }
 
 pub(super) fn policy_collection(
     cluster: &Arc<ClusterFile>,
     in_force: Option<&Arc<Installed>>,
     proposal: Proposal,
-    replaces_pending: bool,
+    replaces: Option<PendingVersion>,
     consents: &[Consent],
 ) -> Collection {
-    let (version, signers) = match in_force {
-        None => (1, Signers::Genesis(Arc::clone(cluster))),
-        Some(policy) => {
-            let document = policy.document();
-            let authority = document.authority();
-            let clause = if proposal.loosens { &authority.loosen } else { &authority.tighten };
-            let signers = Signers::Clause(Arc::clone(policy), clause.clone());
-            (document.version().saturating_add(1), signers)
-        }
-    };
+    if let Some(policy) = in_force {
+        return Collection::of_successor(policy, proposal, replaces, consents);
+    }
+    let signers = Signers::Genesis(Arc::clone(cluster));
     let id = proposal.id;
-    Collection::new(id, Subject::Policy { proposal, version, replaces_pending }, signers, consents)
+    Collection::new(id, Subject::Policy { proposal, version: 1, replaces }, signers, consents)
 }
 
 /// Returns `None` if the policy has no such list.
 pub(super) fn addition_collection(
     policy: &Arc<Installed>,
     proposal: Proposal,
-    size: AdditionSize,
+    addition: Arc<Addition>,
     consents: &[Consent],
 ) -> Option<Collection> {
-    let mut lists = policy.document().address_lists().values();
-    let list = lists.find(|list| list.id.as_str() == size.list)?;
+    let list = policy.document().address_lists().get(&addition.header.list)?;
     let clause = Clause { quorum: vec![list.add.clone()], delay: list.delay };
     let signers = Signers::List(Arc::clone(policy), clause);
-    Some(Collection::new(proposal.id, Subject::Addition { proposal, size }, signers, consents))
+    Some(Collection::new(proposal.id, Subject::Addition { proposal, addition }, signers, consents))
 }
 
 /// Returns the id under which the unfreeze of the standing freezes collects signatures, and those
@@ -117,52 +104,42 @@ impl Governance {
         })
     }
 
-    /// Returns the stored proposals based on a policy, and all consents.
-    async fn stored_proposals(
+    /// Returns the stored proposals, and all consents.
+    pub(super) async fn stored_proposals(
         &self,
-        base: &[u8; 32],
-    ) -> Result<(Vec<OpenProposal>, Vec<Consent>), Failure> {
-        let stored = self.store.proposals(*base, clock::now_ms()).await;
-        let (proposals, consents) = stored.map_err(from_store)?;
-        let open: BTreeSet<_> = proposals.iter().map(|proposal| proposal.id).collect();
-        self.addition_sizes.lock().retain(|id, _| open.contains(id));
+    ) -> Result<(Vec<StoredProposal>, Vec<Consent>), Failure> {
+        let (proposals, consents) =
+            self.store.proposals(clock::now_ms()).await.map_err(from_store)?;
+        let ids: BTreeSet<_> = proposals.iter().map(|proposal| proposal.id).collect();
+        self.proposed_additions.lock().retain(|id, _| ids.contains(id));
 
-        let mut sized = Vec::new();
+        let mut stored = Vec::new();
         for proposal in proposals {
-            let known = self.addition_sizes.lock().get(&proposal.id).cloned();
+            let known = self.proposed_additions.lock().get(&proposal.id).cloned();
             let addition = match known {
-                Some(size) => size,
-                None => match self.read_addition_size(proposal.id).await {
+                Some(addition) => addition,
+                None => match self.read_addition(proposal.id).await {
                     // It was deleted since it was listed.
                     Err(failure) if failure.code() == FailureCode::Unknown => continue,
-                    size => size?,
+                    addition => addition?,
                 },
             };
-            sized.push(OpenProposal { proposal, addition });
+            stored.push(StoredProposal { proposal, addition });
         }
-        Ok((sized, consents))
+        Ok((stored, consents))
     }
 
-    async fn read_addition_size(&self, id: [u8; 32]) -> Result<Option<AdditionSize>, Failure> {
+    async fn read_addition(&self, id: [u8; 32]) -> Result<Option<Arc<Addition>>, Failure> {
         let text = self.proposal_text(id).await?;
-        let mut size = None;
+        let mut addition = None;
         if RecordKind::of(text.as_bytes()).is_some() {
             let record =
                 off_runtime(move || Ok(AddressRecord::parse(text.as_bytes()).ok())).await?;
-            size = AdditionSize::of(&record.ok_or_else(not_open)?);
+            let Some(AddressRecord::Addition(parsed)) = record else { return Err(not_open()) };
+            addition = Some(Arc::new(parsed));
         }
-        self.addition_sizes.lock().insert(id, size.clone());
-        Ok(size)
-    }
-
-    pub(super) async fn obsolete_proposals(
-        &self,
-        base: &[u8; 32],
-    ) -> Result<Vec<[u8; 32]>, Failure> {
-        let (proposals, _) = self.stored_proposals(base).await?;
-        let records = self.records();
-        let obsolete = proposals.iter().filter(|open| open.is_obsolete(&records));
-        Ok(obsolete.map(|open| open.proposal.id).collect())
+        self.proposed_additions.lock().insert(id, addition.clone());
+        Ok(addition)
     }
 
     /// Returns every change that is collecting signatures: the unfreeze, then the proposals, oldest
@@ -170,7 +147,7 @@ impl Governance {
     pub(crate) async fn collections(&self) -> Result<Vec<Collection>, Failure> {
         let policy = self.policy().ok();
         let base = policy.as_ref().map_or(NO_POLICY, |policy| *policy.hash().as_bytes());
-        let (proposals, consents) = self.stored_proposals(&base).await?;
+        let (proposals, consents) = self.stored_proposals().await?;
         let mut by_subject = BTreeMap::<[u8; 32], Vec<Consent>>::new();
         for consent in consents {
             by_subject.entry(consent.subject).or_default().push(consent);
@@ -191,20 +168,20 @@ impl Governance {
             all.push(unfreeze.with_freezes(records.standing(&now())));
         }
 
-        let has_pending = records.pending(&now()).is_some();
-        for open in proposals.into_iter().filter(|open| !open.is_obsolete(&records)) {
-            let OpenProposal { proposal, addition } = open;
+        let pending = records.pending(&now()).map(PendingVersion::of);
+        let is_open = |stored: &StoredProposal| {
+            stored.proposal.base == base
+                && !records.follows(&RecordId::from_bytes(stored.proposal.id))
+                && stored.lapse(&records, &now()).is_none()
+        };
+        for StoredProposal { proposal, addition } in proposals.into_iter().filter(is_open) {
             let consents = by_subject.remove(&proposal.id).unwrap_or_default();
             match (addition, policy.as_ref()) {
-                (None, policy) => all.push(policy_collection(
-                    &self.cluster,
-                    policy,
-                    proposal,
-                    has_pending,
-                    &consents,
-                )),
-                (Some(size), Some(policy)) => {
-                    all.extend(addition_collection(policy, proposal, size, &consents));
+                (None, policy) => {
+                    all.push(policy_collection(&self.cluster, policy, proposal, pending, &consents))
+                }
+                (Some(addition), Some(policy)) => {
+                    all.extend(addition_collection(policy, proposal, addition, &consents));
                 }
                 (Some(_), None) => {}
             }
@@ -286,7 +263,7 @@ impl Governance {
             changes.push(v1::WaitingItem {
                 signed: waiting.signers.iter().take(MAX_NAMES).map(ToString::to_string).collect(),
                 effective_ms: waiting.effective_ms,
-                ..AdditionSize::of_addition(&waiting.addition).describe(waiting.record.as_bytes())
+                ..describe_addition(waiting.record.as_bytes(), &waiting.addition)
             });
         }
         changes

@@ -5,7 +5,11 @@ use std::{fmt::Display, sync::Arc};
 
 use quorate_coordinator_store::store::proposals::Proposal;
 use quorate_policy::{
-    document::{Document, PolicyHash, address_book::record::RecordKind, restriction::Restriction},
+    document::{
+        Document, PolicyHash,
+        address_book::record::{Addition, RecordKind},
+        restriction::Restriction,
+    },
     governance::{
         Change, GovernanceError, Installed, SignedDocument, check_quota_holders, check_tightening,
         classify, install,
@@ -24,17 +28,18 @@ use super::{
         policies::{check_new_version, off_runtime},
         verify_statement,
     },
+    endings::removed_ms,
     listing::{NO_POLICY, addition_collection, policy_collection},
     not_authorised,
 };
 use crate::{
     clock,
-    collection::{AdditionSize, Collection, Signers},
+    collection::{Collection, PendingVersion, Signers},
     error::malformed,
 };
 
 /// The time for which a proposal collects signatures.
-const LIFETIME_MS: u64 = 7 * 24 * 3_600_000;
+pub(super) const LIFETIME_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Bounds the threads that parse and compare proposed documents.
 static VALIDATIONS: Semaphore = Semaphore::const_new(2);
@@ -92,11 +97,23 @@ fn validate_policy(
     Ok(loosens)
 }
 
-fn validate_addition(policy: &Installed, text: &str) -> Result<AdditionSize, Failure> {
+fn validate_addition(
+    policy: &Installed,
+    records: &RecordSet,
+    text: &str,
+) -> Result<Addition, Failure> {
     let refused = |error| Governance::address_failure(&error);
     let record = AddressRecord::parse(text.as_bytes()).map_err(refused)?;
     record.check(policy.document(), policy.hash()).map_err(refused)?;
-    AdditionSize::of(&record).ok_or_else(|| malformed("a removal needs no proposal; submit it"))
+    let AddressRecord::Addition(addition) = record else {
+        return Err(malformed("a removal needs no proposal; submit it"));
+    };
+
+    if removed_ms(&addition, records).is_some() {
+        let message = "all recipients of this addition were removed after it was drafted";
+        return Err(Failure::new(FailureCode::Conflict, message).hint("add them again"));
+    }
+    Ok(addition)
 }
 
 impl Governance {
@@ -186,19 +203,19 @@ impl Governance {
             let _held = slot;
             if RecordKind::of(text.as_bytes()).is_none() {
                 proposal.loosens = validate_policy(&governance, &records, text, now_ms)?;
-                let has_pending = records.pending(&Moment::of_wall(now_ms)).is_some();
+                let pending = records.pending(&Moment::of_wall(now_ms)).map(PendingVersion::of);
                 return Ok(policy_collection(
                     &governance.cluster,
                     policy.as_ref(),
                     proposal,
-                    has_pending,
+                    pending,
                     &[],
                 ));
             }
 
             let policy = policy.ok_or_else(|| malformed("an addition needs a policy in force"))?;
-            let size = validate_addition(&policy, &text)?;
-            addition_collection(&policy, proposal, size, &[])
+            let addition = validate_addition(&policy, &records, &text)?;
+            addition_collection(&policy, proposal, Arc::new(addition), &[])
                 .ok_or_else(|| malformed("the policy has no such address list"))
         })
         .await
