@@ -12,14 +12,17 @@ use quorate_core::identity::IdentityPublic;
 use quorate_policy::cluster::{ClusterFile, MAX_NODES};
 use quorate_policy::document::CURRENT_SCHEMA;
 
+pub use self::funding::{BackupShortage, ReportedShares};
 use crate::link::backups::backup_digest;
 use crate::v1::{BackupReport, FailedCheck, FitnessEvidence, NodeStatement, ShareBackup};
+
+mod funding;
 
 /// The time for which a backup may be missing without an alarm, as in `QuorateBackupMissing`.
 const BACKUP_GRACE_MS: u64 = 3_600_000;
 
 /// The age from which a node's hourly check of its backup folder proves nothing.
-pub const MAX_CHECK_AGE_MS: u64 = 2 * 3_600_000;
+const MAX_CHECK_AGE_MS: u64 = 2 * 3_600_000;
 
 /// The size limit of a report, in bytes. It fits the most keys that a node may hold.
 const MAX_REPORT: usize = 1 << 20;
@@ -51,6 +54,37 @@ pub struct Finding {
     pub is_alarm: bool,
 }
 
+/// The state of one node's backups, by its own report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackupState {
+    /// The automatic backup has verified every share and the policy.
+    Verified,
+    /// `backup create` has written every share, and no node checks that the files still exist.
+    Manual,
+    /// The hourly check of the backup folder is overdue.
+    Unchecked,
+    /// The automatic backup lacks a share or the policy.
+    Missing,
+    /// There is no automatic backup, and no complete manual one.
+    Off,
+}
+
+impl BackupState {
+    fn of(report: &BackupReport) -> Self {
+        if is_manual(report) {
+            Self::Manual
+        } else if !is_automatic(report) {
+            Self::Off
+        } else if unsaved_age(report).is_some() {
+            Self::Missing
+        } else if report.check_age_ms > MAX_CHECK_AGE_MS {
+            Self::Unchecked
+        } else {
+            Self::Verified
+        }
+    }
+}
+
 /// The findings about a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Assessment {
@@ -58,6 +92,8 @@ pub struct Assessment {
     pub findings: Vec<Finding>,
     /// The reports with a valid signature, one for each node.
     pub reports: Vec<BackupReport>,
+    /// The state of the backups of each node that has such a report, by node number.
+    pub backups: BTreeMap<u32, BackupState>,
 }
 
 /// The verified reports, by node number.
@@ -100,6 +136,8 @@ impl Assessment {
         });
         assessment.findings.extend(reported);
         assessment.findings.sort_by_key(|finding| std::cmp::Reverse(finding.verdict));
+        assessment.backups =
+            reports.iter().map(|(node, report)| (*node, BackupState::of(report))).collect();
         assessment.reports = reports.into_values().collect();
         assessment
     }
@@ -135,7 +173,7 @@ impl Assessment {
     }
 
     fn check_backups(&mut self, reports: &Reports) {
-        let is_off = |report: &BackupReport| !is_automatic(report) && !is_manual(report);
+        let is_off = |report: &BackupReport| BackupState::of(report) == BackupState::Off;
         if let Some(nodes) = nodes_where(reports, is_off) {
             self.add_alarm(
                 Verdict::NotFit,
@@ -146,8 +184,7 @@ impl Assessment {
             );
         }
 
-        let is_behind =
-            |report: &BackupReport| is_automatic(report) && unsaved_age(report).is_some();
+        let is_behind = |report: &BackupReport| BackupState::of(report) == BackupState::Missing;
         if let Some(nodes) = nodes_where(reports, is_behind) {
             self.add_alarm(
                 Verdict::NotFit,

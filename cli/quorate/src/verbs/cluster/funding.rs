@@ -5,19 +5,15 @@
 //! key and, unless the chain is a test network, for enough backups to rebuild that key.
 
 use std::{
-    collections::BTreeMap,
     path::Path,
     time::{Duration, Instant},
 };
 
-use prost::bytes::Bytes;
 use quorate_client::{Client, PublicKey, keys};
-use quorate_policy::{
-    chain::Chain, cluster::ClusterFile, document::PolicyHash, installed::networks::is_test_network,
-};
+use quorate_policy::{chain::Chain, cluster::ClusterFile, document::PolicyHash};
 use quorate_proto::{
-    v1::{BackupReport, KeyInfo},
-    verdict::{Assessment, MAX_CHECK_AGE_MS},
+    v1::KeyInfo,
+    verdict::{Assessment, BackupShortage, ReportedShares},
 };
 
 use super::fitness;
@@ -37,22 +33,12 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 const NODES_HINT: &str = "start the nodes that `quorate status` lists as missing, and repeat the command; if this persists, suspect the coordinator";
 
-/// A node's signed report of its key share and of the share's backup.
-struct Share {
-    sharing_id: Bytes,
-    /// The recovery keys of its automatic backup.
-    recovery_keys: Vec<Bytes>,
-    is_backed_up: bool,
-}
-
 /// The nodes' reports under a policy that is confirmed.
 pub(crate) struct FundingCheck {
     /// The JSON field `fit_for_funds`; `None` if the verdict is unknown.
     pub(crate) is_fit: Option<bool>,
     cluster: ClusterFile,
-    /// The active shares by key id, one for each node.
-    shares: BTreeMap<Bytes, Vec<Share>>,
-    has_accepted_recovery_key: bool,
+    shares: ReportedShares,
     is_from_file: bool,
 }
 
@@ -128,26 +114,11 @@ pub(crate) fn check_saved_funding(
 impl FundingCheck {
     fn new(context: &Context, client: &Client, assessment: &Assessment) -> Result<Self, Fail> {
         let accepted = fitness::accepted_recovery_key(context)?;
-        let mut shares = BTreeMap::<Bytes, Vec<Share>>::new();
-        for report in &assessment.reports {
-            let are_backups_usable = are_backups_usable(report, accepted.as_ref());
-            // A dishonest node could list a key twice.
-            let by_key: BTreeMap<_, _> =
-                report.shares.iter().map(|share| (&share.key_id, share)).collect();
-            for (key_id, share) in by_key {
-                shares.entry(key_id.clone()).or_default().push(Share {
-                    sharing_id: share.sharing_id.clone(),
-                    recovery_keys: report.recovery_keys.clone(),
-                    is_backed_up: share.is_saved && are_backups_usable,
-                });
-            }
-        }
-
+        let cluster = client.cluster();
         Ok(Self {
             is_fit: fitness::is_fit(assessment),
-            cluster: client.cluster().clone(),
-            shares,
-            has_accepted_recovery_key: accepted.is_some(),
+            cluster: cluster.clone(),
+            shares: ReportedShares::new(&assessment.reports, cluster.threshold, accepted.as_ref()),
             is_from_file: false,
         })
     }
@@ -167,17 +138,13 @@ impl FundingCheck {
         key_threshold: u16,
         chain: Chain,
     ) -> Result<(), Fail> {
-        let shares = self.shares.get(key_id).map_or(&[][..], Vec::as_slice);
         // The signatures on a key stay valid after its retirement, whereas the reports are fresh.
         if !self.is_from_file {
-            self.check_confirmed(shares.len())?;
+            self.check_confirmed(self.shares.holders(key_id))?;
         }
 
-        let needed = key_threshold.max(self.cluster.threshold);
-        let backed_up = self.count_backups(shares);
-        if is_test_network(chain) || backed_up >= usize::from(needed) {
-            return Ok(());
-        }
+        let shortage = self.shares.backup_shortage(key_id, key_threshold, chain);
+        let Some(BackupShortage { backed_up, needed }) = shortage else { return Ok(()) };
         let message = format!(
             "only {backed_up} of the {needed} shares that rebuild the key have a backup, so funds on {chain} could be lost"
         );
@@ -196,26 +163,6 @@ impl FundingCheck {
         let message = format!("only {nodes} of the {threshold} required nodes confirm the key");
         Err(Fail::new(Exit::Unavailable, message).hint(NODES_HINT))
     }
-
-    /// Returns the most backups that combine: those of one sharing, for one recovery key.
-    fn count_backups(&self, shares: &[Share]) -> usize {
-        let backed_up = || shares.iter().filter(|share| share.is_backed_up);
-        let combine = |share: &Share, other: &Share| {
-            share.sharing_id == other.sharing_id
-                && (self.has_accepted_recovery_key || share.recovery_keys == other.recovery_keys)
-        };
-        let counts =
-            backed_up().map(|share| backed_up().filter(|other| combine(share, other)).count());
-        counts.max().unwrap_or(0)
-    }
-}
-
-/// Returns whether a node's backups were checked recently and are for the accepted recovery key. A
-/// report does not name the recovery key of manual backups.
-fn are_backups_usable(report: &BackupReport, accepted: Option<&[u8; 32]>) -> bool {
-    let has_key = |key: &[u8; 32]| report.recovery_keys.iter().any(|listed| listed[..] == key[..]);
-    report.check_age_ms <= MAX_CHECK_AGE_MS
-        && (report.recovery_keys.is_empty() || accepted.is_none_or(has_key))
 }
 
 /// Describes a failed check, for a command that prints the rest of its output.
