@@ -146,6 +146,11 @@ impl Links {
         self.get(index).is_some() || self.restarts.is_awaited(index)
     }
 
+    /// Returns the time at which a node last lost its link; `None` if this process has not seen that.
+    pub(crate) fn lost_ms(&self, index: u16) -> Option<u64> {
+        self.restarts.lost_ms(index)
+    }
+
     /// Sets the retired nodes and ends their links.
     pub(crate) fn set_retired(&self, nodes: &BTreeSet<u16>) {
         self.retired.write().clone_from(nodes);

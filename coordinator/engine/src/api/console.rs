@@ -5,7 +5,6 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::store::{Record, RequestId};
 use quorate_policy::{
-    address,
     approval::Decision,
     chain::Address,
     document::{PolicyHash, Wallet},
@@ -13,10 +12,10 @@ use quorate_policy::{
     passkey::{Assertion, Passkey},
     records::RecordSet,
     statement::StatementHeader,
-    transaction::{Transaction, WalletKeys as _},
+    transaction::Transaction,
 };
 use quorate_proto::{
-    convert::{waiting::WaitingChange, wallet_keys::PackageKeys},
+    convert::waiting::WaitingChange,
     v1::{self, Failure},
 };
 
@@ -80,6 +79,25 @@ impl Calls {
         self.api.engine.requests.waiting()
     }
 
+    /// Returns the approved transfers that cannot be sent, and the oldest of each stalled wallet.
+    #[must_use]
+    pub fn stuck_transfers(&self) -> Vec<RequestId> {
+        self.api.engine.queries.stuck_transfers()
+    }
+
+    /// Returns the time at which a node last lost its link; `None` if that was before this
+    /// coordinator's start.
+    #[must_use]
+    pub fn node_lost_ms(&self, node: u32) -> Option<u64> {
+        self.api.engine.links.lost_ms(u16::try_from(node).ok()?)
+    }
+
+    /// Returns the threshold of a wallet's key; `None` if the key is unknown.
+    #[must_use]
+    pub fn key_threshold(&self, wallet: &Wallet) -> Option<u16> {
+        Some(self.api.engine.key_lifecycle.keys().of_wallet(wallet)?.package.params().threshold())
+    }
+
     /// Returns the limits that a waiting request would count against, with their remaining quota.
     pub fn limits_used<'a>(
         &'a self,
@@ -105,9 +123,7 @@ impl Calls {
     /// Derives a wallet's address at a path from its root key. Returns `None` if the key is unknown.
     #[must_use]
     pub fn wallet_address(&self, wallet: &Wallet, path: &[u32]) -> Option<Address> {
-        let key = self.api.engine.key_lifecycle.keys().of_wallet(wallet)?;
-        let keys = PackageKeys(&key.package);
-        address::at(wallet.chain, keys.scheme()?, &keys.public_key_at(path)?).ok()
+        self.api.engine.key_lifecycle.keys().wallet_address(wallet, path)
     }
 
     /// Returns the text that an approver signs to vote on a request.

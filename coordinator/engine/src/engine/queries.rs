@@ -1,6 +1,9 @@
 //! Lists, search and retention of stored requests and events.
 
-use std::sync::{Arc, atomic::AtomicU64};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use parking_lot::Mutex;
 use quorate_coordinator_store::{
@@ -46,12 +49,12 @@ pub struct Queries {
     governance: Arc<Governance>,
     key_lifecycle: Arc<KeyLifecycle>,
     requests: Arc<Requests>,
-    /// Serialises batches of the payment index.
-    indexing: tokio::sync::Mutex<()>,
     /// The time in the newest page of the books when it was last read; zero without books.
     newest_page_ms: AtomicU64,
     /// The result of the last check of the wallets.
     blocked_wallets: Mutex<blocked_wallets::BlockedWallets>,
+    /// The approved transfers that the same check found held up.
+    stuck_transfers: Mutex<BTreeSet<RequestId>>,
 }
 
 impl core::fmt::Debug for Queries {
@@ -77,9 +80,9 @@ impl Queries {
             governance,
             key_lifecycle,
             requests,
-            indexing: tokio::sync::Mutex::default(),
             newest_page_ms: AtomicU64::default(),
             blocked_wallets: Mutex::default(),
+            stuck_transfers: Mutex::default(),
         }
     }
 

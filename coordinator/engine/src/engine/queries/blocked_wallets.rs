@@ -1,11 +1,16 @@
-//! Finds the wallets that do not pay although the nodes can sign, and says why.
+//! Finds the wallets that do not pay although the nodes can sign, and says why. Also finds the
+//! single transfers that are stuck.
 //!
 //! Every cause is derived from the store and the policy, so all coordinators of a database agree on it. None
 //! affects the health checks, because another coordinator would not help.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
-use quorate_coordinator_store::{failure::from_store, log};
+use quorate_coordinator_store::{failure::from_store, log, store::RequestId};
 use quorate_policy::{
     document::relayer::{relayer_key, relayers},
     id::WalletId,
@@ -115,7 +120,32 @@ impl Queries {
         }
 
         *self.blocked_wallets.lock() = blocked;
+
+        let stalled = self.stalled_transfers().await?;
+        *self.stuck_transfers.lock() = held.obstructed() | &stalled;
         Ok(())
+    }
+
+    /// Returns the oldest transfer of each stalled wallet. A stopped relayer reports no problem, so
+    /// only the stall shows that its transfers are stuck.
+    async fn stalled_transfers(&self) -> Result<BTreeSet<RequestId>, Failure> {
+        let wallets = self.requests.stalled_wallets();
+        let mut stalled = BTreeSet::new();
+        if wallets.is_empty() {
+            return Ok(stalled);
+        }
+        for id in self.requests.heads_stalled_for(0) {
+            let head = self.transfers.find(id).await.map_err(from_store)?;
+            if head.is_some_and(|head| wallets.contains(&head.request.status.wallet)) {
+                stalled.insert(id);
+            }
+        }
+        Ok(stalled)
+    }
+
+    /// Returns the approved transfers that are stuck, without waiting for the store.
+    pub(crate) fn stuck_transfers(&self) -> Vec<RequestId> {
+        self.stuck_transfers.lock().iter().copied().collect()
     }
 
     /// Returns the blocked wallets, without waiting for the store.

@@ -200,6 +200,13 @@ impl Queries {
                 list.budgets.push(*status);
             }
         }
+
+        // A held payment does not go on when the budget refills, so it is promised no time.
+        if self.requests.is_held_or_due(&record).await {
+            for status in &mut list.budgets {
+                status.refills_ms = 0;
+            }
+        }
         Ok(list)
     }
 }

@@ -7,7 +7,7 @@ use quorate_coordinator_store::store::allowances::{WalletAllowances, allowance_i
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain, token_at},
-    document::{Document, units::format::format_amount},
+    document::Document,
     time::MAX_INSTANT_MS,
 };
 use quorate_proto::v1;
@@ -66,7 +66,7 @@ fn row(document: &Document, known: &Assets, chain: Chain, allowance: v1::Allowan
     Some(Row {
         id: allowance_id(&allowance),
         token: is_known.then(|| display::asset(document, chain, asset)),
-        amount: amount.map(|amount| format_amount(document, chain, asset, amount)),
+        amount: amount.map(|amount| display::amount(document, chain, asset, amount)),
         expires_ms: Some(allowance.expires_ms).filter(|ms| (1..=MAX_INSTANT_MS).contains(ms)),
         requested_by: None,
         allowance,

@@ -1,24 +1,38 @@
 //! The inbox: requests and proposals that wait for the signed-in approver, and all other changes
 //! that wait.
 
-use std::{fmt::Display, sync::Arc};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use askama::Template;
-use quorate_coordinator_engine::collection::Subject;
-use quorate_coordinator_store::store::{
-    Record,
-    search::{MAX_LIMIT, Payment, Search},
+use quorate_coordinator_store::{
+    state::State,
+    store::{
+        Record,
+        search::{MAX_LIMIT, Payment, Search},
+    },
 };
 use quorate_policy::{
     intent::SignedIntent,
     payload::{Payload, RetryIntent, TransferIntent},
+    recipients::Payee,
     statement::batch::MAX_BATCH,
 };
 use quorate_proto::v1;
 
-use super::{proposal, unresolved};
+use super::{
+    budgets,
+    funds::SenderBalances,
+    proposal,
+    recipient_warnings::RecipientCheck,
+    unresolved::{self, Stuck},
+};
 use crate::console::{
     display::{self, Mark, Summary, Time, Tone},
+    proposals,
     quorum::{self, Quorum},
     text::Text,
     visit::{Outcome, Visit},
@@ -28,6 +42,8 @@ use crate::console::{
 /// 100 kB.
 const MINE: usize = MAX_BATCH;
 const OTHERS: usize = 10;
+/// Maximum payments in the total. It is one page of a search.
+const SUMMED: usize = 500;
 /// Maximum changes listed as waiting for their delay or for signatures in a terminal.
 const CHANGES: usize = 30;
 
@@ -37,12 +53,14 @@ struct Page {
     t: Text,
     /// The number of items that wait for this approver, including those that are not listed.
     count: usize,
-    /// The sums of the listed payments that wait for this approver.
-    totals: Vec<String>,
+    /// The sentence with the sums of the payments among them.
+    total: Option<String>,
     may_start_transfer: bool,
     mine: Vec<Item>,
     unresolved: Vec<Item>,
+    stuck: Stuck,
     others: Vec<Item>,
+    has_waiting_requests: bool,
     more: bool,
     changes: Vec<Item>,
     omitted_changes: usize,
@@ -55,6 +73,8 @@ pub(super) struct Item {
     pub(super) title: String,
     pub(super) about: String,
     pub(super) state: Mark,
+    /// The warnings about a payment.
+    pub(super) marks: Vec<Mark>,
     pub(super) expires_ms: Option<u64>,
     /// The time at which a signed change takes effect.
     pub(super) effective: Option<Time>,
@@ -67,28 +87,32 @@ impl Page {
         self.mine.iter().any(|item| item.is_selectable)
     }
 
+    /// Returns whether nothing waits for this approver, and no payment waits for anything else.
+    const fn is_all_done(&self) -> bool {
+        self.mine.is_empty()
+            && self.unresolved.is_empty()
+            && self.stuck.items.is_empty()
+            && !self.has_waiting_requests
+    }
+
     fn add_requests(
         &mut self,
         visit: &Visit,
-        mine: &[WaitingRequest<'_>],
-        others: &[WaitingRequest<'_>],
+        mine: Vec<WaitingRequest<'_>>,
+        others: Vec<WaitingRequest<'_>>,
     ) {
         let labels = visit.labels();
-        let item = |WaitingRequest { record, payment }: &WaitingRequest<'_>| {
+        let item = |WaitingRequest { record, payment, marks }: WaitingRequest<'_>| {
             let summary = Summary::of(visit.guest.t, visit.document(), &labels, payment.as_ref());
-            Item::of_request(visit.guest.t, record, &summary, payment.as_ref())
+            Item { marks, ..Item::of_request(visit.guest.t, record, &summary, payment.as_ref()) }
         };
 
         let may_batch = mine.len() > 1;
-        if may_batch {
-            let payments = mine.iter().filter_map(|request| request.payment.as_ref());
-            self.totals = display::totals(visit.document(), payments);
-        }
         for request in mine {
             let is_selectable = may_batch && retry_of(request.record).is_none();
             self.mine.push(Item { is_selectable, ..item(request) });
         }
-        self.others.extend(others.iter().map(item));
+        self.others.extend(others.into_iter().map(item));
 
         // An unfreeze has no expiry and comes first.
         self.mine.sort_by_key(|item| item.expires_ms);
@@ -119,24 +143,10 @@ fn retried_payment(record: &Record) -> Option<Payment> {
     Some(Payment::of_retry(record, signed.intent(), asset, recipient, amount))
 }
 
-pub(super) fn addition_title(t: Text, entries: impl Display, list: &str) -> String {
-    t.fill("inbox.addition", &[&t.count("inbox.addresses", entries), &list])
-}
-
 impl Item {
     pub(super) fn of_quorum(t: Text, quorum: &Quorum) -> Self {
         let id = quorum.subject.clone();
         let collection = &quorum.collection;
-        let title = match &collection.subject {
-            Subject::Unfreeze(_) => t.say("freeze.lift").to_owned(),
-            Subject::Addition { size, .. } => addition_title(t, size.entries, &size.list),
-            Subject::Policy { proposal, .. } => match &proposal.invitee {
-                Some(person) => t.one("inbox.passkey", person),
-                None if proposal.loosens => t.say("inbox.loosening").to_owned(),
-                None => t.say("inbox.tightening").to_owned(),
-            },
-        };
-
         let (path, origin) = match collection.proposal() {
             Some(proposed) => (format!("/console/proposals/{id}"), proposal::author(t, proposed)),
             None => ("/console/freeze".to_owned(), t.say("freeze.frozen").to_owned()),
@@ -151,21 +161,23 @@ impl Item {
         Self {
             id,
             path,
-            title,
+            title: quorum.title(),
             about,
             state,
-            expires_ms: collection.proposal().map(|proposal| proposal.expires_ms),
+            marks: Vec::new(),
+            expires_ms: quorum.deadline_ms(),
             effective: None,
             is_selectable: false,
         }
     }
 
     /// Builds the item of a change that waits for its delay, or of a key operation.
-    fn of_change(t: Text, change: &v1::WaitingItem) -> Self {
+    fn of_change(visit: &Visit, change: &v1::WaitingItem) -> Self {
+        let t = visit.guest.t;
         let id = hex::encode(&change.id);
         let (path, title) = match change.kind.as_str() {
             "policy" => ("policy", t.one("policy.pending", change.version)),
-            "addition" => ("addresses", addition_title(t, change.entries, &change.list)),
+            "addition" => ("addresses", proposals::signed_addition_title(visit, change)),
             "unfreeze" => ("freeze", t.say("freeze.lift").to_owned()),
             _ => ("nodes", t.one("inbox.key_operation", format_args!("{id:.16}"))),
         };
@@ -182,6 +194,7 @@ impl Item {
             title,
             about,
             state: Tone::Wait.says(state),
+            marks: Vec::new(),
             expires_ms: (change.expires_ms > 0).then_some(change.expires_ms),
             effective: (change.effective_ms > 0).then(|| Time::at(change.effective_ms)),
             is_selectable: false,
@@ -216,6 +229,7 @@ impl Item {
             },
             about: if note.is_empty() { about } else { format!("{about} · {note:.80}") },
             state,
+            marks: Vec::new(),
             expires_ms: Some(deadline_ms(record)),
             effective: None,
             is_selectable: false,
@@ -234,13 +248,19 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let mut page = Page {
         t,
         count: mine.len(),
-        totals: Vec::new(),
+        total: None,
         may_start_transfer: visit.may_start_transfer(),
         mine: Vec::new(),
         unresolved: unresolved::items(&visit).await?,
+        stuck: Stuck::load(&visit).await?,
         others: Vec::new(),
+        has_waiting_requests: !waiting.is_empty(),
         more: mine.len() > MINE || others.len() > OTHERS,
-        changes: changes.iter().take(CHANGES).map(|change| Item::of_change(t, change)).collect(),
+        changes: changes
+            .iter()
+            .take(CHANGES)
+            .map(|change| Item::of_change(&visit, change))
+            .collect(),
         omitted_changes: changes.len().saturating_sub(CHANGES),
     };
 
@@ -250,18 +270,73 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     }
     page.count = page.count.saturating_add(page.mine.len());
 
-    let mine = most_urgent(&visit, mine, MINE).await?;
+    let listed = most_urgent(&visit, mine.clone(), MINE).await?;
+    if mine.len() > 1 {
+        page.total = total(&visit, mine, &listed).await?;
+    }
     let others = most_urgent(&visit, others, OTHERS).await?;
-    page.add_requests(&visit, &mine, &others);
+    page.add_requests(&visit, listed, others);
     visit.show("inbox", t.say("inbox.title"), &page).await
 }
 
 struct WaitingRequest<'r> {
     record: &'r Record,
     payment: Option<Payment>,
+    marks: Vec<Mark>,
 }
 
-/// Returns the requests that expire first.
+impl WaitingRequest<'_> {
+    fn payees(&self) -> BTreeSet<Payee> {
+        let Ok(signed) = SignedIntent::decode(&self.record.status.signed_intent) else {
+            return BTreeSet::new();
+        };
+        let transfers = self.payment.iter().flat_map(|payment| &payment.transfers);
+        Payee::of_request(signed.intent(), transfers.map(|paid| (paid.kind, paid.to)))
+    }
+}
+
+/// Words the sums of all these requests, including those that are not `listed`. One search finds the
+/// others, which bounds the work; if it misses any, the sums are worded as a minimum.
+async fn total(
+    visit: &Visit,
+    mut records: Vec<&Arc<Record>>,
+    listed: &[WaitingRequest<'_>],
+) -> Result<Option<String>, v1::Failure> {
+    let mut is_partial = records.len() > SUMMED;
+    records.sort_by_key(|record| Reverse(record.status.created_ms));
+    records.truncate(SUMMED);
+
+    let mut found = Vec::new();
+    if records.len() > listed.len() {
+        let mut search = Search::default();
+        search.state = Some(State::Announced);
+        search.from_ms = records.last().map(|oldest| oldest.status.created_ms);
+        search.until_ms =
+            records.first().and_then(|newest| newest.status.created_ms.checked_add(1));
+        search.limit = MAX_LIMIT;
+        found = visit.calls.search(search).await?.payments;
+    }
+    let known = found.iter().chain(listed.iter().flat_map(|request| &request.payment));
+    let known = BTreeMap::from_iter(known.map(|payment| (payment.id, payment)));
+
+    let mut payments = Vec::new();
+    for record in records {
+        match (retry_of(record), known.get(&record.id)) {
+            // An ending declares a transfer unpaid, and pays nothing.
+            (Some((_, retry)), _) if retry.is_ending => {}
+            (Some(_), _) => payments.extend(retried_payment(record)),
+            (None, Some(payment)) => payments.push(Payment::clone(payment)),
+            (None, None) => is_partial = true,
+        }
+    }
+
+    let t = visit.guest.t;
+    let sums = display::totals(visit.document(), &payments);
+    let key = if is_partial { "inbox.total_at_least" } else { "inbox.total" };
+    Ok((!sums.is_empty()).then(|| t.one(key, t.list(&sums))))
+}
+
+/// Returns the requests that expire first, with their warnings.
 async fn most_urgent<'r>(
     visit: &Visit,
     mut records: Vec<&'r Arc<Record>>,
@@ -270,9 +345,39 @@ async fn most_urgent<'r>(
     records.sort_by_key(|record| (deadline_ms(record), record.id));
     let mut requests = Vec::new();
     for record in records.into_iter().take(most) {
-        requests.push(WaitingRequest { record, payment: visit.payment(record).await? });
+        let payment = visit.payment(record).await?;
+        requests.push(WaitingRequest { record, payment, marks: Vec::new() });
     }
+    add_marks(visit, &mut requests).await?;
     Ok(requests)
+}
+
+/// Marks the requests that have a recipient warning, exceed a budget or lack funds.
+async fn add_marks(visit: &Visit, requests: &mut [WaitingRequest<'_>]) -> Result<(), v1::Failure> {
+    let t = visit.guest.t;
+    let payees = Vec::from_iter(requests.iter().map(WaitingRequest::payees));
+    let check = RecipientCheck::load(visit, Vec::from_iter(payees.iter().flatten().copied())).await;
+
+    let mut balances = BTreeMap::new();
+    for (WaitingRequest { record, payment, marks }, payees) in requests.iter_mut().zip(&payees) {
+        if !check.notes(t, payees).is_empty() {
+            marks.push(Tone::Bad.says(t.say("inbox.check_recipient")));
+        }
+        marks.extend(budgets::mark(t, visit.document(), record));
+
+        let Some(payment) = payment else { continue };
+        let Ok(signed) = SignedIntent::decode(&record.status.signed_intent) else { continue };
+        let selector = &signed.intent().wallet;
+        if !balances.contains_key(selector) {
+            balances.insert(selector.clone(), SenderBalances::load(visit, selector).await?);
+        }
+        if let Some(Some(balances)) = balances.get(selector)
+            && balances.lacks(payment)
+        {
+            marks.push(Tone::Wait.says(t.say("inbox.low_balance")));
+        }
+    }
+    Ok(())
 }
 
 impl Visit {

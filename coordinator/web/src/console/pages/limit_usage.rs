@@ -6,7 +6,7 @@ use quorate_coordinator_engine::api::Usage;
 use quorate_coordinator_store::store::search::Payment;
 use quorate_policy::{
     chain::{Asset, Chain},
-    document::{Document, Scope, units::format::format_amount},
+    document::{Document, Scope},
     ledger::ScopeKey,
     limit_counter::{CountedQuantity, LimitDemand},
 };
@@ -57,7 +57,7 @@ pub(super) fn rows(
         let Some((scope, asset)) = scopes.get(meter.scope()) else { continue };
         let format = |amount| match (meter.counted(), asset) {
             (CountedQuantity::Amounts, Some(asset)) => {
-                format_amount(document, chain, *asset, amount)
+                display::amount(document, chain, *asset, amount)
             }
             _ => t.count("value.payments", amount),
         };

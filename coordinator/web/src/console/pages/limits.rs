@@ -7,7 +7,7 @@ use quorate_coordinator_engine::api::{Spending, Usage};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
-    document::{Document, Limit, Rule, Scope, Wallet, units::format::format_amount},
+    document::{Document, Limit, Rule, Scope, Wallet},
     id::{RuleId, WalletId},
     limit_counter::{CountedQuantity, LimitCounter, standing},
 };
@@ -106,7 +106,7 @@ impl<'d> ScopedCounter<'d> {
     fn format(&self, t: Text, document: &Document, amount: Amount) -> String {
         match (self.counter.counted(), self.asset) {
             (CountedQuantity::Amounts, Some(asset)) => {
-                format_amount(document, self.chain, asset, amount)
+                display::amount(document, self.chain, asset, amount)
             }
             (_, Some(asset)) => {
                 let name = display::asset(document, self.chain, asset);

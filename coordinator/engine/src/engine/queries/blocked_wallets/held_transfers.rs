@@ -17,7 +17,10 @@ use quorate_policy::{
     governance::Installed,
     id::WalletId,
 };
-use quorate_proto::v1;
+use quorate_proto::{
+    states::{ReportOutcome, Stateful as _},
+    v1,
+};
 
 use super::{BlockedWallets, Cause};
 use crate::{clock, intake};
@@ -51,6 +54,23 @@ pub(super) struct HeldTransfers {
     /// The store's change counter at the last reading; zero before the first.
     since: u64,
     holds: BTreeMap<RequestId, Hold>,
+    /// The transfers for which [`is_obstructed`] holds.
+    obstructed: BTreeSet<RequestId>,
+}
+
+/// Returns whether the relayer cannot send an approved transfer, for any but a routine reason.
+fn is_obstructed(document: &Document, transfer: &TransferRecord) -> bool {
+    let Some(report) = &transfer.progress.report else { return false };
+    // A sweep lacks gas until its top-up has arrived.
+    let is_from_main_address = intake::wallet(document, &transfer.signed.intent().wallet).is_some();
+    is_from_main_address
+        && matches!(
+            transfer.state,
+            TransferState::Approved | TransferState::Signed | TransferState::Sent
+        )
+        && report.round == u32::from(transfer.round())
+        && report.is(ReportOutcome::Blocked)
+        && !matches!(report.problem.as_str(), "queued" | "awaiting_confirmations")
 }
 
 fn hold_of(document: &Document, transfer: &TransferRecord) -> Option<Hold> {
@@ -124,6 +144,11 @@ impl HeldTransfers {
                     Some(hold) => self.holds.insert(transfer.request.id, hold),
                     None => self.holds.remove(&transfer.request.id),
                 };
+                if is_obstructed(document, transfer) {
+                    self.obstructed.insert(transfer.request.id);
+                } else {
+                    self.obstructed.remove(&transfer.request.id);
+                }
             }
             if page.next.is_none() {
                 self.since = as_of;
@@ -132,6 +157,10 @@ impl HeldTransfers {
             let bounds = PageBounds { after: page.next, ..FIRST_PAGE };
             page = store.poll(wallets.clone(), self.since, bounds, clock::now_ms()).await?;
         }
+    }
+
+    pub(super) const fn obstructed(&self) -> &BTreeSet<RequestId> {
+        &self.obstructed
     }
 
     /// Returns one transfer that waits for a limit, for each wallet and asset.
