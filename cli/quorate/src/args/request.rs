@@ -298,7 +298,11 @@ pub(crate) struct SuspendArgs {
     /// The credential's holder: an approver's or a machine's id in the policy
     pub(crate) holder: String,
     /// The credential to suspend; a machine's credential is named `key`
-    pub(crate) suspended: String,
+    #[arg(required_unless_present_any = ["all", "statement"])]
+    pub(crate) suspended: Option<String>,
+    /// Suspend all of the holder's credentials, with one signature for each
+    #[arg(long, conflicts_with_all = ["suspended", "out", "ssh_body", "statement"])]
+    pub(crate) all: bool,
     /// The approver who suspends it.
     #[command(flatten)]
     pub(crate) person: PersonArgs,

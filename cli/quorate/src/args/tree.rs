@@ -222,7 +222,7 @@ pub(crate) enum Command {
     Unfreeze(WithState<UnfreezeArgs>),
     /// Suspend a lost or stolen credential and void its pending approvals
     #[command(
-        after_help = "Examples:\n  quorate suspend bob laptop --person alice --credential key --signing-key people/alice.key\n  quorate suspend bob laptop --person alice --credential key --signing-key people/alice.key --out bob.suspend\n  quorate suspend --statement bob.suspend\nOne approver who may freeze is enough.\nA pending loosening or unfreeze that the credential signed still takes effect. The command lists these, shows how to veto them, and exits with 11.\nThe suspension lasts until a policy names the record under `reinstate`. Remove the key from the policy or replace it."
+        after_help = "Examples:\n  quorate suspend bob laptop --person alice --credential key --signing-key people/alice.key\n  quorate suspend bob laptop --person alice --credential key --signing-key people/alice.key --out bob.suspend\n  quorate suspend bob --all --person alice --credential key --signing-key people/alice.key\n  quorate suspend --statement bob.suspend\nOne approver who may freeze is enough.\nA pending loosening or unfreeze that the credential signed still takes effect. The command lists these, shows how to veto them, and exits with 11.\nThe suspension lasts until a policy names the record under `reinstate`. Remove the key from the policy or replace it."
     )]
     Suspend(SignOrSend<SuspendArgs>),
     /// Add a limit, delay or deny rule immediately; removing it needs the loosening quorum

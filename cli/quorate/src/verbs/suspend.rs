@@ -3,51 +3,117 @@
 mod additions;
 mod vetoes;
 
-use quorate_client::stops::{DeliveredStop, deliver_suspension};
+use std::collections::BTreeSet;
+
+use quorate_client::{Client, stops::deliver_suspension};
 use quorate_policy::{
-    statement::{SignedStatement, Statement, Suspend},
+    document::Document,
+    statement::{MACHINE_CREDENTIAL, SignedStatement, Statement, Suspend},
     time::format_utc,
 };
-use serde_json::json;
+use quorate_proto::v1::SuspendedList;
+use serde_json::{Value, json};
 
 use super::freeze;
 use crate::{
     args::{PersonArgs, SuspendArgs},
-    context::Context,
+    context::{ACTIVE_VERSION, Context},
     fail::Fail,
-    output::Reply,
+    output::{Reply, printable},
     people::{self, Signing},
 };
 
 pub(crate) async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
-    let Signing::Done(signed) = sign(context, args)? else {
+    let credential = match &args.suspended {
+        Some(credential) if !args.all => credential,
+        _ => return suspend_all(context, args).await,
+    };
+    let Signing::Done(signed) = sign(context, args, credential)? else {
         return Ok(freeze::written(&args.person));
     };
     match &args.out {
         Some(out) => Ok(freeze::write_stop(out, &signed, "suspend")?.line(
             "waiting changes that this credential signed will still take effect; `quorate suspend --statement` lists them, and a freeze stops payments meanwhile",
         )),
-        None => send(context, &signed, &args.holder, &args.suspended, Some(&args.person)).await,
+        None => send(context, &signed, &args.holder, credential, Some(&args.person)).await,
     }
 }
 
-fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
+fn sign(context: &Context, args: &SuspendArgs, credential: &str) -> Result<Signing, Fail> {
     let fresh = || {
         Ok(Statement::Suspend(Suspend {
             common: freeze::statement_header(context, &args.person)?,
             holder: args.holder.clone(),
-            suspended: args.suspended.clone(),
+            suspended: credential.to_owned(),
         }))
     };
     let check = |statement: &Statement| match statement {
         Statement::Suspend(signed)
-            if signed.holder == args.holder && signed.suspended == args.suspended =>
+            if signed.holder == args.holder && signed.suspended == credential =>
         {
             Ok(())
         }
         _ => Err(Fail::invalid("the statement does not suspend this credential")),
     };
     people::sign(context, &args.person, fresh, check)
+}
+
+/// Returns the names of a holder's credentials in the active policy, including suspended ones.
+async fn credentials_of(client: &Client, holder: &str) -> Result<Vec<String>, Fail> {
+    let policy = client.policy(ACTIVE_VERSION).await?;
+    let document = Document::parse(&policy.document).map_err(Fail::invalid)?;
+    let person = document.people().values().find(|person| person.id.as_str() == holder);
+    Ok(match person {
+        Some(person) => person.credentials.keys().map(ToString::to_string).collect(),
+        None => vec![MACHINE_CREDENTIAL.to_owned()],
+    })
+}
+
+/// Suspends each of the holder's credentials. One failure does not keep the others from being sent.
+async fn suspend_all(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
+    let holder = &args.holder;
+    let signer = &args.person;
+    let client = context.connect("client").await.map_err(freeze::hint_bypass)?;
+    let mut credentials = credentials_of(&client, holder).await?;
+    // The signer's own credential goes last, because it signs the other suspensions.
+    credentials.sort_by_key(|name| *holder == signer.person && *name == signer.credential);
+
+    let mut statements = Vec::new();
+    for credential in &credentials {
+        let Signing::Done(signed) = sign(context, args, credential)? else {
+            return Ok(freeze::written(signer));
+        };
+        statements.push(signed);
+    }
+
+    let mut list = SuspendedList::default();
+    let mut lacking = BTreeSet::new();
+    let mut failed = Vec::new();
+    let mut first_failure = None;
+    for (credential, signed) in credentials.iter().zip(&statements) {
+        match deliver_suspension(&client, signed).await {
+            Ok(delivered) => {
+                list = delivered.state;
+                lacking.extend(delivered.lacking);
+            }
+            Err(error) => {
+                failed.push(credential.as_str());
+                first_failure = first_failure.or(Some(error));
+            }
+        }
+    }
+    if let Some(error) = first_failure {
+        let mut fail = freeze::hint_bypass(error.into());
+        let failed = failed.join(", ");
+        fail.message = format!("{holder} may still sign with {failed}: {}", fail.message);
+        return Err(fail);
+    }
+
+    let credentials = Vec::from_iter(credentials.iter().map(String::as_str));
+    let reply = freeze::with_lacking(describe(&list), &Vec::from_iter(lacking));
+    let reply = add_active(reply, &client, holder).await;
+    let reply = vetoes::add(reply, context, &client, holder, &credentials, Some(signer)).await;
+    Ok(additions::add(reply, &client, holder).await)
 }
 
 /// Sends the suspension of a credential. The printed vetoes use `signer`'s flags, if they
@@ -61,9 +127,45 @@ pub(super) async fn send(
 ) -> Result<Reply, Fail> {
     let client = context.connect("client").await.map_err(freeze::hint_bypass)?;
     let delivered = deliver_suspension(&client, signed).await;
-    let DeliveredStop { state: list, lacking } =
-        delivered.map_err(|error| freeze::hint_bypass(error.into()))?;
+    let delivered = delivered.map_err(|error| freeze::hint_bypass(error.into()))?;
 
+    let reply = freeze::with_lacking(describe(&delivered.state), &delivered.lacking);
+    let reply = add_active(reply, &client, holder).await;
+    let reply = vetoes::add(reply, context, &client, holder, &[credential], signer).await;
+    Ok(additions::add(reply, &client, holder).await)
+}
+
+/// Adds the holder's credentials that still work to a reply.
+async fn add_active(mut reply: Reply, client: &Client, holder: &str) -> Reply {
+    let active = match active_credentials(client, holder).await {
+        Ok(active) => active,
+        Err(fail) => {
+            let cause = printable(&fail.message);
+            let warning = format!("WARNING: the check for other credentials failed: {cause}");
+            return reply.line(&warning).field("active", Value::Null);
+        }
+    };
+    if !active.is_empty() {
+        reply = reply.line(&format!(
+            "WARNING: {holder} can still sign with {}; to suspend every credential, run `quorate suspend {holder} --all`",
+            active.join(", ")
+        ));
+    }
+    reply.field("active", json!(active))
+}
+
+async fn active_credentials(client: &Client, holder: &str) -> Result<Vec<String>, Fail> {
+    // Unlike the answer to a suspension, this omits an earlier key that had the same name.
+    let suspended = client.cluster_info().await?.suspended;
+    let mut names = credentials_of(client, holder).await?;
+    names.retain(|name| {
+        !suspended.iter().any(|stop| stop.person == holder && stop.credential == *name)
+    });
+    Ok(names)
+}
+
+/// Lists the suspended credentials.
+fn describe(list: &SuspendedList) -> Reply {
     let lines = list.suspended.iter().map(|suspension| {
         let since = format_utc(suspension.since_ms);
         format!(
@@ -82,8 +184,5 @@ pub(super) async fn send(
         })
     });
     let json = json!({"suspended": objects.collect::<Vec<_>>()});
-
-    let reply = freeze::with_lacking(Reply::new(lines.collect::<String>(), json), &lacking);
-    let reply = vetoes::add(reply, context, &client, holder, credential, signer).await;
-    Ok(additions::add(reply, &client, holder).await)
+    Reply::new(lines.collect::<String>(), json)
 }

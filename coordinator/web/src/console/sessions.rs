@@ -1,10 +1,11 @@
 //! Console sessions. They are kept in memory only, so users sign in again after a restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use parking_lot::Mutex;
 use quorate_policy::{
-    document::{Clause, Document},
+    credential::CredentialKey,
+    document::{Clause, Document, PolicyHash},
     passkey::Passkey,
 };
 use sha2::{Digest as _, Sha256};
@@ -71,13 +72,26 @@ impl Session {
     }
 }
 
+/// The passkey for which an invitation was used, and the proposal that adds it.
+#[derive(Clone)]
+pub(super) struct Enrolled {
+    pub(super) key: CredentialKey,
+    pub(super) proposal: PolicyHash,
+}
+
+struct UsedTicket {
+    kept_until_ms: u64,
+    /// `None` for a sign-in challenge.
+    enrolled: Option<Enrolled>,
+}
+
 /// Sessions and used tickets, keyed by hash so that neither the tables nor lookup timing reveal a
 /// token.
 #[derive(Default)]
 pub(super) struct Sessions {
     open: Mutex<BTreeMap<TokenHash, Session>>,
-    /// The used sign-in challenges and invitations, each with the time until which it is kept.
-    redeemed: Mutex<BTreeMap<TokenHash, u64>>,
+    /// The used sign-in challenges and invitations.
+    redeemed: Mutex<BTreeMap<TokenHash, UsedTicket>>,
 }
 
 /// The hash of a session's token or of a ticket.
@@ -96,14 +110,23 @@ pub(super) fn csrf_token(session: &TokenHash) -> String {
 
 impl Sessions {
     /// Marks a ticket with lifetime `life_ms` as used. Returns false if it already was.
-    pub(super) fn redeem(&self, ticket: &str, life_ms: u64, now_ms: u64) -> bool {
+    pub(super) fn redeem(
+        &self,
+        ticket: &str,
+        enrolled: Option<Enrolled>,
+        life_ms: u64,
+        now_ms: u64,
+    ) -> bool {
         let mut redeemed = self.redeemed.lock();
-        redeemed.retain(|_, until_ms| now_ms <= *until_ms);
-        redeemed.insert(token_hash(ticket), now_ms.saturating_add(life_ms)).is_none()
+        redeemed.retain(|_, used| now_ms <= used.kept_until_ms);
+        let Entry::Vacant(place) = redeemed.entry(token_hash(ticket)) else { return false };
+        place.insert(UsedTicket { kept_until_ms: now_ms.saturating_add(life_ms), enrolled });
+        true
     }
 
-    pub(super) fn is_redeemed(&self, ticket: &str) -> bool {
-        self.redeemed.lock().contains_key(&token_hash(ticket))
+    /// Returns what an invitation was used for, or `None` if it is unused.
+    pub(super) fn enrolled_with(&self, invitation: &str) -> Option<Enrolled> {
+        self.redeemed.lock().get(&token_hash(invitation))?.enrolled.clone()
     }
 
     pub(super) fn begin(&self, session_id: TokenHash, holder: Holder, now_ms: u64) {

@@ -82,12 +82,17 @@ pub(super) fn not_verified(error: &AssertionError) -> Problem {
 struct Page {
     t: Text,
     next: String,
+    /// Whether the browser has the cookie of a session that has ended.
+    has_ended: bool,
 }
 
 pub(super) fn show(guest: &Guest) -> Outcome {
     let next = Query::parse(guest.uri.query())?.text("next");
     let next = next.filter(|path| path.starts_with("/console/")).unwrap_or_else(|| "/".to_owned());
-    guest.show(guest.t.say("sign_in.title"), &Page { t: guest.t, next })
+    let sessions = &guest.console.sessions;
+    let has_ended =
+        guest.session().is_some_and(|id| sessions.find(&id, false, clock::now_ms()).is_none());
+    guest.show(guest.t.say("sign_in.title"), &Page { t: guest.t, next, has_ended })
 }
 
 pub(super) async fn challenge(guest: Guest, _: EmptyBody) -> Outcome {
@@ -108,9 +113,9 @@ pub(super) struct Proof {
     despite_counter: bool,
 }
 
-/// Returns every passkey that may sign in.
+/// Returns every passkey of the policy.
 fn holders(document: &Document) -> impl Iterator<Item = Holder> {
-    let enrolled = document.people().iter().flat_map(move |(person, entry)| {
+    document.people().iter().flat_map(move |(person, entry)| {
         entry.credentials.iter().filter_map(move |(id, key)| {
             Some(Holder {
                 person: person.to_string(),
@@ -120,8 +125,7 @@ fn holders(document: &Document) -> impl Iterator<Item = Holder> {
                 suspended: document.credential(person.as_str(), id.as_str()).is_none(),
             })
         })
-    });
-    enrolled.filter(|holder| !holder.suspended || holder.is_valid(document))
+    })
 }
 
 /// Finds the passkey that made an assertion. Credential ids are optional in the policy, so all
@@ -136,11 +140,16 @@ fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holde
     let named = with_id(Some(&proof.answer.credential_id.0));
     let challenge = Sha256::new_with_prefix(DOMAIN).chain_update(&proof.ticket).finalize().into();
 
-    let message = "the policy in force does not have this passkey, or it is suspended";
+    let message = "the policy in force does not have this passkey";
     let mut problem = forbid(message, "enrol the passkey first").field("answer.credential_id");
     for holder in named.into_iter().chain(with_id(None)) {
         match holder.verify(&challenge, assertion) {
-            Ok(()) => return Ok(holder),
+            Ok(()) if !holder.suspended || holder.is_valid(policy.document()) => return Ok(holder),
+            Ok(()) => {
+                let hint = "reinstate or replace it through a policy change";
+                problem = forbid("this passkey is suspended", hint).field("answer");
+                break;
+            }
             Err(refusal) if holder.passkey.credential_id().is_some() => problem = refusal,
             Err(_) => {}
         }
@@ -156,7 +165,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     let console = &guest.console;
     let now_ms = clock::now_ms();
     let spent = |code, message| refuse(code, message, "sign in again").field("ticket");
-    if console.tickets.open(DOMAIN, &proof.ticket, now_ms).is_none() {
+    if console.tickets.open(DOMAIN, &proof.ticket, now_ms).is_err() {
         let message = "the challenge has expired, or is not from this coordinator";
         return Err(spent(FailureCode::NotAuthorised, message));
     }
@@ -170,7 +179,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     });
     let mut holder = identified.await?.inspect_err(|problem| audit::refused(&guest, problem))?;
 
-    if !console.sessions.redeem(&proof.ticket, CHALLENGE_MS, now_ms) {
+    if !console.sessions.redeem(&proof.ticket, None, CHALLENGE_MS, now_ms) {
         return Err(spent(FailureCode::Replayed, "the challenge has been answered before"));
     }
     match guest.api().record_sign_count(&holder.passkey, &assertion).await {

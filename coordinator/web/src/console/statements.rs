@@ -1,22 +1,21 @@
 //! The two steps of every action: drafting the text to sign, and accepting that text with the
 //! passkey's assertion. These signed statements are unrelated to the books' account statements.
 
-use quorate_coordinator_engine::collection::{Collection, Subject, unfreeze_statement};
+use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::store::RequestId;
 use quorate_policy::{
     approval::Decision,
-    records::addresses::AddressRecord,
-    statement::{
-        Freeze, PolicyConsent, SignedStatement, Statement, StatementHeader, Suspend, signed_hash,
-    },
+    records::{GovernanceRecord, Moment},
+    statement::{Freeze, SignedStatement, Statement, Suspend, signed_hash},
 };
-use quorate_proto::v1::FailureCode;
+use quorate_proto::v1::{Failure, FailureCode};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    display, internal, quorum, refuse, rejection, run_blocking,
+    display, people, quorum, rejection,
     sign_in::Answer,
+    text::Text,
     visit::{Outcome, Visit, json},
 };
 use crate::http::{Problem, hexadecimal, input};
@@ -41,10 +40,6 @@ pub(super) struct DraftRequest {
     /// The reason for a rejection; may be empty.
     #[serde(default)]
     reason: String,
-}
-
-fn gone() -> Problem {
-    refuse(FailureCode::Conflict, "this is no longer waiting for signatures", "reload the page")
 }
 
 pub(super) async fn draft_text(visit: Visit, draft: DraftRequest) -> Outcome {
@@ -74,35 +69,10 @@ pub(super) async fn draft_text(visit: Visit, draft: DraftRequest) -> Outcome {
             }
             _ => return Err(Problem::malformed("subject", "the policy has no such credential")),
         },
-        Action::Lift | Action::Policy => {
-            let quorum = quorum::find(&visit, subject()?).await?.ok_or_else(gone)?;
-            rendered(consent(&visit, &quorum.collection, common).await?)
-        }
+        Action::Lift | Action::Policy => return quorum::draft_consent(&visit, subject()?).await,
     };
 
     Ok(json(&json!({"text": text, "credential_id": me.credential_id()})))
-}
-
-/// Builds the statement with which a person consents to a change.
-async fn consent(
-    visit: &Visit,
-    change: &Collection,
-    common: StatementHeader,
-) -> Result<Statement, Problem> {
-    Ok(match &change.subject {
-        Subject::Unfreeze(freezes) => unfreeze_statement(freezes, common),
-        Subject::Policy { version, .. } => Statement::Policy(PolicyConsent {
-            common,
-            policy_id: visit.document().policy_id().to_string(),
-            version: *version,
-            policy: change.id,
-        }),
-        Subject::Addition { .. } => {
-            let text = visit.calls.proposal_text(change.id).await?;
-            let record = run_blocking(move || AddressRecord::parse(text.as_bytes())).await?;
-            Statement::Policy(record.map_err(internal)?.consent(common))
-        }
-    })
 }
 
 #[derive(Deserialize)]
@@ -130,45 +100,77 @@ pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
         visit.check_not_suspended()?;
     }
 
-    let mut lacking = Vec::new();
-    let message_key = match signed.statement() {
+    let t = visit.guest.t;
+    match signed.statement() {
         Statement::Approval(vote) => {
             let id = RequestId::from_bytes(vote.request);
             let status = visit.calls.approve(id, signed.encode().into()).await?;
-            match vote.decision {
+            let key = match vote.decision {
                 Decision::Reject => "done.rejected",
                 Decision::Approve if visit.groups_missing_me(&status).next().is_some() => {
                     "done.not_counted"
                 }
                 Decision::Approve => "done.approved",
-            }
+            };
+            Ok(json(&json!({"message": t.say(key)})))
         }
         Statement::Freeze(_) => {
-            (_, lacking) = visit.calls.freeze(vec![signed.encode().into()]).await?;
-            "done.frozen"
+            let delivered = visit.calls.freeze(vec![signed.encode().into()]).await;
+            let reach = Reach::of(&visit, &signed, delivered.map(|(_, lacking)| lacking))?;
+            let key =
+                if matches!(reach, Reach::TooFew) { "done.freeze_stored" } else { "done.frozen" };
+            Ok(json(&json!({"message": reach.qualify(t, t.say(key))})))
         }
-        Statement::Suspend(_) => {
-            (_, lacking) = visit.calls.suspend(vec![signed.encode().into()]).await?;
-            "done.suspended"
+        Statement::Suspend(suspend) => {
+            let delivered = visit.calls.suspend(vec![signed.encode().into()]).await;
+            let reach = Reach::of(&visit, &signed, delivered.map(|(_, lacking)| lacking))?;
+            let message = reach.qualify(t, &people::describe_suspension(&visit, suspend)?);
+            let signed_out = suspend.holder == me.person && suspend.suspended == me.credential;
+            Ok(json(&json!({"message": message, "signed_out": signed_out})))
         }
-        statement => {
-            let mut open = quorum::open(&visit).await?.into_iter();
-            let quorum =
-                open.find(|quorum| quorum.collection.is_subject_of(statement)).ok_or_else(gone)?;
-            if !quorum.asks_me {
-                let message = "you have signed this already, or your passkey counts in no group that signs it";
-                return Err(refuse(FailureCode::Conflict, message, "leave it to the others"));
-            }
-            let outcome = visit.calls.sign_proposal(signed.encode().into()).await?;
-            let is_complete = outcome.change.is_some_and(|change| change.effective_ms > 0);
-            if is_complete { "done.complete" } else { "done.signed" }
-        }
-    };
-
-    let t = visit.guest.t;
-    let mut message = t.say(message_key).to_owned();
-    if !lacking.is_empty() {
-        message = t.fill("done.lacking", &[&message, &display::nodes(t, lacking)]);
+        _ => quorum::submit_consent(&visit, &signed).await,
     }
-    Ok(json(&json!({"message": message})))
+}
+
+/// The nodes that a stored freeze or suspension has reached.
+enum Reach {
+    /// All but these nodes, which are too few to sign.
+    AllBut(Vec<u32>),
+    /// The nodes that lack it are enough to sign.
+    TooFew,
+}
+
+impl Reach {
+    /// Interprets the delivery of a stop. One that is stored is a result and not a failure: it
+    /// holds at the coordinator, and nodes get it when they reconnect.
+    fn of(
+        visit: &Visit,
+        signed: &SignedStatement,
+        lacking: Result<Vec<u32>, Failure>,
+    ) -> Result<Self, Failure> {
+        let records = visit.calls.governance_records();
+        let is_stored = match signed.statement() {
+            // Somebody else's suspension of the same key may have been stored instead.
+            Statement::Suspend(suspend) => {
+                records.lasting_suspension_of(suspend, &Moment::of_wall(clock::now_ms())).is_some()
+            }
+            _ => records.accepted(&GovernanceRecord::Action(vec![signed.clone()]).id()).is_some(),
+        };
+        match lacking {
+            Ok(nodes) => Ok(Self::AllBut(nodes)),
+            Err(failure) if is_stored && failure.code() == FailureCode::Unavailable => {
+                Ok(Self::TooFew)
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Adds a warning to a result if some node lacks the stop.
+    fn qualify(&self, t: Text, result: &str) -> String {
+        match self {
+            Self::AllBut(nodes) if nodes.is_empty() => result.to_owned(),
+            Self::AllBut(nodes) => t.fill("done.lacking", &[&result, &display::nodes(t, nodes)]),
+            Self::TooFew => t.one("done.too_few", result),
+        }
+    }
 }

@@ -4,12 +4,22 @@
 use std::sync::OnceLock;
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use sha2::Sha256;
+use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
 use super::{internal, random_bytes};
 use crate::http::Problem;
+
+/// The reason why a ticket is not accepted.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum TicketError {
+    Expired,
+    /// It is from before a restart, or from another coordinator.
+    OtherProcess,
+    /// It was altered, or is for another purpose.
+    Invalid,
+}
 
 /// Authenticates short texts with a key that lives only as long as the process.
 #[derive(Default)]
@@ -24,21 +34,39 @@ impl Tickets {
         expires_ms: u64,
     ) -> Result<String, Problem> {
         let fresh = Zeroizing::new(random_bytes()?);
-        let mac = Hmac::<Sha256>::new_from_slice(self.0.get_or_init(|| fresh).as_slice())
-            .map_err(internal)?;
+        let key = self.0.get_or_init(|| fresh).as_slice();
+        let mac = Hmac::<Sha256>::new_from_slice(key).map_err(internal)?;
         let seal = mac.chain_update(format!("{purpose}~{content}~{expires_ms}")).finalize();
-        Ok(format!("{content}~{expires_ms}~{}", hex::encode(seal.into_bytes())))
+        // The key's fingerprint only selects the message for a ticket that does not verify.
+        let issuer = hex::encode(Sha256::digest(key));
+        Ok(format!("{content}~{expires_ms}~{issuer:.8}~{}", hex::encode(seal.into_bytes())))
     }
 
     /// Returns the content of a ticket that this process issued for this purpose and that has not
     /// expired.
-    pub(super) fn open<'t>(&self, purpose: &str, ticket: &'t str, now_ms: u64) -> Option<&'t str> {
-        let mut parts = ticket.split('~');
-        let content = parts.next()?;
-        let expires_ms = parts.next()?.parse().ok()?;
-        let genuine = self.issue(purpose, content, expires_ms).ok()?;
-        let is_genuine = bool::from(genuine.as_bytes().ct_eq(ticket.as_bytes()));
-        if is_genuine && now_ms < expires_ms { Some(content) } else { None }
+    pub(super) fn open<'t>(
+        &self,
+        purpose: &str,
+        ticket: &'t str,
+        now_ms: u64,
+    ) -> Result<&'t str, TicketError> {
+        let parts = Vec::from_iter(ticket.splitn(4, '~'));
+        let [content, expires_ms, issuer, _] = *parts.as_slice() else {
+            return Err(TicketError::Invalid);
+        };
+        let expires_ms = expires_ms.parse().map_err(|_| TicketError::Invalid)?;
+        if now_ms >= expires_ms {
+            return Err(TicketError::Expired);
+        }
+
+        let genuine = self.issue(purpose, content, expires_ms).map_err(|_| TicketError::Invalid)?;
+        if bool::from(genuine.as_bytes().ct_eq(ticket.as_bytes())) {
+            Ok(content)
+        } else if genuine.split('~').nth(2) == Some(issuer) {
+            Err(TicketError::Invalid)
+        } else {
+            Err(TicketError::OtherProcess)
+        }
     }
 }
 
@@ -50,12 +78,13 @@ mod tests {
     fn a_ticket_is_bound_to_its_purpose_expiry_and_process() {
         let tickets = Tickets::default();
         let ticket = tickets.issue("door", "ann", 100).unwrap();
-        assert_eq!(tickets.open("door", &ticket, 99), Some("ann"));
-        assert_eq!(tickets.open("door", &ticket, 100), None);
-        assert_eq!(tickets.open("gate", &ticket, 99), None);
-        assert_eq!(Tickets::default().open("door", &ticket, 99), None);
+        assert_eq!(tickets.open("door", &ticket, 99), Ok("ann"));
+        assert_eq!(tickets.open("door", &ticket, 100), Err(TicketError::Expired));
+        assert_eq!(tickets.open("gate", &ticket, 99), Err(TicketError::Invalid));
+        assert_eq!(Tickets::default().open("door", &ticket, 99), Err(TicketError::OtherProcess));
         for other in ["ben~100", "ann~900", "ann~0100", ""] {
-            assert_eq!(tickets.open("door", &ticket.replace("ann~100", other), 99), None);
+            let altered = ticket.replace("ann~100", other);
+            assert_eq!(tickets.open("door", &altered, 99), Err(TicketError::Invalid));
         }
     }
 }

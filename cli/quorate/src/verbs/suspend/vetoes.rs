@@ -28,7 +28,7 @@ pub(super) async fn add(
     context: &Context,
     client: &Client,
     holder: &str,
-    credential: &str,
+    credentials: &[&str],
     signer: Option<&PersonArgs>,
 ) -> Reply {
     let changes = match waiting(context, client).await {
@@ -43,17 +43,19 @@ pub(super) async fn add(
         }
     };
 
-    // The suspended credential cannot sign a veto.
-    let signer = signer.filter(|signer| signer.person != holder || signer.credential != credential);
+    // A suspended credential cannot sign a veto.
+    let signer = signer
+        .filter(|signer| signer.person != holder || !credentials.contains(&&*signer.credential));
     let mut objects = Vec::new();
     for change in changes {
+        let mut suspects = credentials.to_vec();
+        suspects.retain(|credential| change.is_signed_by(holder, credential) != Some(false));
+        let Some(credential) = suspects.first() else { continue };
         let signed = change.is_signed_by(holder, credential);
-        let verb = match signed {
-            Some(false) => continue,
-            Some(true) => "signed",
-            None => {
-                "may have signed (reading the signers needs an approver's or operator's certificate)"
-            }
+        let verb = if signed.is_some() {
+            "signed"
+        } else {
+            "may have signed (reading the signers needs an approver's or operator's certificate)"
         };
 
         let (kind, what) = match change.version {
@@ -64,7 +66,8 @@ pub(super) async fn add(
         };
         let veto = commands(context, change.version, signer);
         reply = reply.exit(Exit::CheckFailed).line(&format!(
-            "WARNING: {holder}/{credential} {verb} {what}. It takes effect at {} unless you veto it:\n  {}",
+            "WARNING: {holder}/{} {verb} {what}. It takes effect at {} unless you veto it:\n  {}",
+            suspects.join(" or "),
             format_utc(change.effective_ms),
             veto.join("\n  ")
         ));

@@ -2,9 +2,10 @@
 import * as addresses from "./addresses.js";
 import * as batch from "./batch.js";
 import * as edits from "./edits.js";
-import { follow, localizeTimes, pause, refresh } from "./live.js";
-import { Refusal, dialog, element, notify, post, postAndGo, restoreNotice, say } from "./page.js";
-import { create, sign, signIn } from "./passkey.js";
+import { follow, localizeTimes, refresh } from "./live.js";
+import { Refusal, dialog, element, go, notify, post, postAndGo, restoreNotice, say } from "./page.js";
+import { sign, signIn } from "./passkey.js";
+import * as people from "./people.js";
 import * as proposals from "./proposals.js";
 import { requestRetry } from "./retry.js";
 import { reviewTransfer, sendTransfer, showUnits } from "./transfer.js";
@@ -14,33 +15,22 @@ const YEAR_S = 365 * 24 * 3600;
 /** @param {string} id */
 const input = (id) => /** @type {HTMLInputElement} */ (element(id));
 
-/** @param {string} id */
-function showStep(id) {
-  for (const step of document.querySelectorAll("[data-step]")) step.toggleAttribute("hidden", step.id !== id);
-  element(id).querySelector("h1")?.focus();
-}
-
-/** @param {string} key */
-async function awaitEnrolment(key) {
-  do await pause();
-  while ((await post("enrolments/state", { key }).catch(() => null))?.state !== "enrolled");
-  showStep("enrolled");
-}
-
 /** @type {Record<string, (data: DOMStringMap) => unknown>} */
 const DEEDS = {
   ...addresses,
   ...batch,
   ...edits,
+  ...people.actions,
   ...proposals,
   async sign({ action = "", subject = "" }) {
-    const { message } = await sign(action, subject);
-    notify(message);
-    await refresh();
+    const answer = await sign(action, subject);
+    notify(answer.message);
+    if (answer.location) go(answer.location);
+    else await refresh();
   },
   async reject({ subject = "" }) {
-    dialog("rejection").close();
-    notify((await sign("reject", subject, input("reason").value.trim().normalize())).message);
+    dialog(`rejection-${subject}`).close();
+    notify((await sign("reject", subject, input(`reason-${subject}`).value.trim().normalize())).message);
     await refresh();
   },
   reviewTransfer,
@@ -48,7 +38,6 @@ const DEEDS = {
   requestRetry,
   openDialog: (data) => dialog(data.dialog ?? "").showModal(),
   closeDialog: () => /** @type {HTMLDialogElement | null} */ (document.querySelector("dialog[open]"))?.close(),
-  suspend: () => DEEDS.sign({ action: "suspend", subject: input("credential").value }),
   async signIn({ next = "/", despite }) {
     await signIn(Boolean(despite)).catch((error) => {
       if (error.key === "script.replayed.answer.authenticator_data") document.getElementById("despite")?.removeAttribute("hidden");
@@ -57,23 +46,6 @@ const DEEDS = {
     location.replace(next);
   },
   signOut: () => postAndGo("sessions/end", {}),
-  async enrol({ algorithms = "[]" }) {
-    const person = input("person").value;
-    const invitation = location.hash.slice(1) || undefined;
-    // Check first, so that no passkey is created for an expired link.
-    if (invitation) await post("invitations/check", { person, invitation });
-    const passkey = await create(person, JSON.parse(algorithms));
-    const { entry = "", code = "" } = await post("enrolments", { ...passkey, person, name: input("name").value, invitation });
-    element("entry").textContent = entry;
-    element("entry-file").setAttribute("href", URL.createObjectURL(new Blob([entry], { type: "application/toml" })));
-    for (const place of document.querySelectorAll(".code")) place.textContent = code;
-    showStep(invitation ? "proposed" : "made");
-    void awaitEnrolment(passkey.key);
-  },
-  async invite({ person }) {
-    element("link").textContent = (await post("invitations", { person })).link ?? "";
-    dialog("invitation").showModal();
-  },
   async revoke({ wallet, allowance }) {
     notify((await post("allowances/revoke", { wallet, allowance })).message);
     await refresh();
@@ -109,6 +81,8 @@ async function act(event, selector) {
   try {
     await DEEDS[control.dataset.do ?? ""]?.(control.dataset);
   } catch (error) {
+    // Without a session, the notice follows the user to the sign-in page.
+    if (error instanceof Refusal && error.key === "script.not_authorised.Cookie") delete document.body.dataset.csrf;
     notify(refusal(error));
   } finally {
     control.ariaBusy = null;
@@ -123,4 +97,5 @@ if (document.getElementById("source")) {
   element("source").addEventListener("change", showUnits);
   showUnits();
 }
+if (document.querySelector("[data-do=enrol]")) people.resumeEnrolment().catch((error) => notify(refusal(error)));
 if ("follow" in document.body.dataset) void follow();

@@ -3,53 +3,60 @@
 use std::sync::Arc;
 
 use askama::Template;
+use quorate_coordinator_engine::clock;
 use quorate_policy::{document::Document, statement::MACHINE_CREDENTIAL};
 use quorate_proto::{convert::waiting::WaitingChange, v1};
 
 use crate::console::{
     display::{self, Time},
+    proposals,
     quorum::{self, Quorum},
     run_blocking,
     text::Text,
     visit::{Outcome, Visit},
 };
 
+/// The time that a connected node may take to report a new freeze in its status.
+const REPORT_MS: u64 = 10_000;
+
 #[derive(Template)]
 #[template(path = "freeze.html")]
 struct Page {
     t: Text,
     state: v1::FreezeState,
+    unconfirmed: Option<String>,
     lifting: Option<Quorum>,
     may_freeze: bool,
     suspended: bool,
     groups: String,
     clause: String,
     has_safe_meanings: bool,
+    people: Vec<String>,
     credentials: Vec<String>,
     vetoes: Vec<Veto>,
 }
 
 /// A pending change that was signed with a suspended credential.
-pub(super) struct Veto {
-    pub(super) warning: String,
-    pub(super) effective: Time,
-    pub(super) target: VetoTarget,
+pub(in crate::console) struct Veto {
+    pub(in crate::console) warning: String,
+    pub(in crate::console) effective: Time,
+    pub(in crate::console) target: VetoTarget,
     /// Whether this person can begin the veto.
-    pub(super) is_allowed: bool,
+    pub(in crate::console) is_allowed: bool,
 }
 
-pub(super) enum VetoTarget {
+pub(in crate::console) enum VetoTarget {
     Addition { list: String, record: String },
-    Loosening,
+    Loosening { pending: String },
     Unfreeze,
 }
 
 impl Veto {
     /// Returns a value that is unique among the vetoes of a page.
-    pub(super) fn id(&self) -> &str {
+    pub(in crate::console) fn id(&self) -> &str {
         match &self.target {
             VetoTarget::Addition { record, .. } => record,
-            VetoTarget::Loosening => "loosening",
+            VetoTarget::Loosening { .. } => "loosening",
             VetoTarget::Unfreeze => "unfreeze",
         }
     }
@@ -83,7 +90,7 @@ fn addition_vetoes(visit: &Visit, suspended: &[v1::Suspended]) -> Vec<Veto> {
 }
 
 /// Lists the waiting changes that a suspended credential has signed.
-pub(super) fn vetoes(visit: &Visit) -> Vec<Veto> {
+pub(in crate::console) fn vetoes(visit: &Visit) -> Vec<Veto> {
     let suspended = visit.calls.suspended();
     if suspended.is_empty() {
         return Vec::new();
@@ -112,7 +119,9 @@ fn change_veto(visit: &Visit, change: &WaitingChange, suspended: &[v1::Suspended
         Some(version) => Veto {
             warning: t.fill("suspend.signed_loosening", &[&version, &t.list(signers)]),
             effective,
-            target: VetoTarget::Loosening,
+            target: VetoTarget::Loosening {
+                pending: proposals::pending_hash(visit).unwrap_or_default(),
+            },
             is_allowed: visit.may_withdraw(),
         },
         None => Veto {
@@ -140,6 +149,22 @@ fn credentials(document: &Document) -> Vec<String> {
         .collect()
 }
 
+/// Warns if the nodes that are not known to be frozen are enough to sign.
+fn unconfirmed(visit: &Visit, state: &v1::FreezeState) -> Option<String> {
+    let t = visit.guest.t;
+    let cluster = visit.calls.cluster();
+    let is_new = clock::now_ms().saturating_sub(state.since_ms) < REPORT_MS;
+    let is_frozen = |status: &v1::NodeStatus| {
+        is_new || status.freeze.as_ref().is_some_and(|freeze| freeze.frozen)
+    };
+    let others = cluster.nodes.iter().filter(|node| !node.status.as_ref().is_some_and(is_frozen));
+    let others = Vec::from_iter(others.map(|node| node.index));
+    if others.len() < usize::from(visit.api().cluster_file().threshold) {
+        return None;
+    }
+    Some(t.one("freeze.unconfirmed", display::nodes(t, others)))
+}
+
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let asking = Arc::clone(&visit);
     let vetoes = run_blocking(move || vetoes(&asking)).await?;
@@ -149,11 +174,13 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let quorums = quorum::open(&visit).await?;
     let page = Page {
         t,
+        unconfirmed: unconfirmed(&visit, &state),
         state,
         lifting: quorums.into_iter().find(|quorum| quorum.collection.proposal().is_none()),
         suspended: visit.me.suspended,
         may_freeze: visit.may_freeze(),
         vetoes,
+        people: visit.document().people().keys().map(ToString::to_string).collect(),
         credentials: credentials(visit.document()),
         groups: t.list(&authority.freeze),
         clause: display::clause(t, &authority.unfreeze),
