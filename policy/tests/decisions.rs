@@ -42,6 +42,7 @@ mod pasted;
 mod properties;
 mod quorums;
 mod readings;
+mod reasons;
 mod records;
 mod replacements;
 mod replication;

@@ -23,12 +23,14 @@ pub const MAX_PASTED_BYTES: usize = 4096;
 /// The chains that use the checksum of EIP-1191: Rootstock and its test network.
 const EIP_1191_CHAINS: [u64; 2] = [30, 31];
 
-/// An address, with the chain and the amount that were pasted with it.
+/// An address, with the chain, token and amount that were pasted with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PastedAddress {
     address: Address,
     chain: Option<Chain>,
-    /// In base units of the native coin.
+    /// The token that a link asks for, in place of the native coin.
+    token: Option<Asset>,
+    /// In base units. A Solana link states whole tokens, which are scaled like its native coin.
     amount: Option<Amount>,
     /// If the text fails EIP-55, those of [`EIP_1191_CHAINS`] whose checksum it has.
     checksum_chains: Option<[Option<Chain>; 2]>,
@@ -87,17 +89,20 @@ impl PastedAddress {
         self.chain
     }
 
-    /// Returns whether the text names a chain or an amount, which a payment must agree with.
+    /// Returns whether the text names a chain, token or amount, which a payment must agree with.
     #[must_use]
     pub const fn has_terms(&self) -> bool {
-        self.chain.is_some() || self.amount.is_some() || self.checksum_chains.is_some()
+        self.chain.is_some()
+            || self.token.is_some()
+            || self.amount.is_some()
+            || self.checksum_chains.is_some()
     }
 
     /// Returns the address as a recipient on a chain. `payment` is `None` where no single amount is
     /// paid, as in an address list.
     ///
     /// # Errors
-    /// The text is for another chain, asset or amount.
+    /// The text is for another chain or amount, or for a token.
     pub fn recipient(
         &self,
         chain: Chain,
@@ -112,6 +117,9 @@ impl PastedAddress {
         if self.checksum_chains.is_some_and(|chains| !chains.contains(&Some(chain))) {
             return Err(PasteError::ChainChecksum);
         }
+        if self.token.is_some() {
+            return Err(PasteError::Token);
+        }
         let Some(amount) = self.amount else {
             return Ok(self.address);
         };
@@ -122,6 +130,33 @@ impl PastedAddress {
             Some((Asset::Native, paid)) if paid == amount => Ok(self.address),
             Some(_) => Err(PasteError::OtherAmount(requested)),
             None => Err(PasteError::UnusedAmount(requested)),
+        }
+    }
+
+    /// Like [`recipient`](Self::recipient), and also accepts a link that asks for the paid token.
+    /// `unit` is the paid asset's symbol and decimals.
+    ///
+    /// # Errors
+    /// The text is for another chain, asset or amount.
+    pub fn recipient_in_unit(
+        &self,
+        chain: Chain,
+        payment: (Asset, Amount),
+        unit: (&str, u8),
+    ) -> Result<Address, PasteError> {
+        let (asset, paid) = payment;
+        if self.token != Some(asset) {
+            return self.recipient(chain, Some(payment));
+        }
+        let address = Self { token: None, amount: None, ..*self }.recipient(chain, None)?;
+
+        let (symbol, decimals) = unit;
+        let scale = if chain.family() == Family::Solana { chain.coin().decimals } else { decimals };
+        match self.amount.map(|amount| decimal(amount, scale)) {
+            Some(requested) if requested != decimal(paid, decimals) => {
+                Err(PasteError::OtherAmount(format!("{requested} {symbol}")))
+            }
+            _ => Ok(address),
         }
     }
 }
@@ -169,8 +204,13 @@ fn check_unbroken(text: &str) -> Result<(), PasteError> {
 
 /// Parses an address without padding or prefix, or finds out why the text is none.
 fn read_address(text: &str) -> Result<PastedAddress, PasteError> {
-    let bare =
-        |address| PastedAddress { address, chain: None, amount: None, checksum_chains: None };
+    let bare = |address| PastedAddress {
+        address,
+        chain: None,
+        token: None,
+        amount: None,
+        checksum_chains: None,
+    };
     match Address::read(text) {
         Ok(address) | Err(SpellingError::Case(address)) => return Ok(bare(address)),
         Err(SpellingError::Checksum(address @ Address::Ethereum(account))) => {

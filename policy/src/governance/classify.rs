@@ -4,8 +4,9 @@
 //! document allows everything that the new one allows, that nobody loses the ability to block
 //! anything, and that nobody gains authority. Anything that cannot be proved is a loosening, even
 //! if it is harmless. Each `compare_…` function adds one sentence to `loosened` for each such
-//! change. A *machine* is a service with a key in the policy, and the *quota holders* are the nodes
-//! among which rolling limits are divided.
+//! change. Signers read these sentences, so each names only something that differs. A *machine* is a
+//! service with a key in the policy, and the *quota holders* are the nodes among which rolling limits
+//! are divided.
 //!
 //! # Conditions for a tightening
 //! * The cluster, policy id, governance table, members of its quorums, and people and their keys
@@ -68,11 +69,10 @@ use self::relayers::compare_relayers;
 use self::rules::compare_rules;
 pub use self::tightening::{UnsafeTightening, check_tightening};
 use crate::base::id::{GroupId, MachineId};
+use crate::chains::context::entries::AssetEntry;
 use crate::chains::types::Address;
 use crate::rules::document::relayer::relayers;
-use crate::rules::document::{
-    Clause, Destinations, Document, Effect, Gate, Requirement, Rule, Wallet,
-};
+use crate::rules::document::{Destinations, Document, Effect, Gate, Requirement, Rule, Wallet};
 use crate::rules::installed::Change;
 
 /// The kind of a change, with the reasons if it is a loosening.
@@ -107,6 +107,8 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     compare_prices(old, new, &mut loosened);
     compare_defence(old, new, &mut loosened);
     compare_relayers(old, new, &mut loosened);
+    loosened.dedup();
+
     let change = if loosened.is_empty() { Change::Tighten } else { Change::Loosen };
     Classification { change, loosened }
 }
@@ -125,24 +127,30 @@ fn compare_authority(old: &Document, new: &Document, loosened: &mut Vec<String>)
     let before = old.authority();
     let after = new.authority();
     let clauses = [
-        ("loosen", &before.loosen, &after.loosen),
-        ("tighten", &before.tighten, &after.tighten),
-        ("unfreeze", &before.unfreeze, &after.unfreeze),
+        ("loosening", &before.loosen, &after.loosen),
+        ("tightening", &before.tighten, &after.tighten),
+        ("unfreezing", &before.unfreeze, &after.unfreeze),
     ];
-    for (name, before, after) in clauses {
-        if !same_clause(old, before, new, after) {
-            loosened.push(format!("governance.{name} or the people of its groups change"));
+    for (action, before, after) in clauses {
+        if before.quorum != after.quorum {
+            loosened.push(format!("the quorum for {action} changes"));
+        } else if !same_people(old, &before.quorum, new) {
+            loosened.push(format!("the people who sign for {action} change"));
+        }
+        if before.delay != after.delay {
+            loosened.push(format!("the delay for {action} changes"));
         }
     }
 
-    let quorums =
-        [("reshare", &before.reshare, &after.reshare), ("export", &before.export, &after.export)];
-    for (name, before, after) in quorums {
-        let kept = before == after && same_people(old, before.as_deref().unwrap_or_default(), new);
-        // Disabling export is always a tightening.
-        let closed = name == "export" && after.is_none();
-        if !kept && !closed {
-            loosened.push(format!("governance.{name} or the people of its groups change"));
+    // Disabling export is always a tightening.
+    let export = after.export.as_ref().map(|_| ("exporting", &before.export, &after.export));
+    for (action, before, after) in
+        [("resharing", &before.reshare, &after.reshare)].into_iter().chain(export)
+    {
+        if before != after {
+            loosened.push(format!("the quorum for {action} changes"));
+        } else if !same_people(old, before.as_deref().unwrap_or_default(), new) {
+            loosened.push(format!("the people who sign for {action} change"));
         }
     }
 
@@ -168,10 +176,6 @@ fn compare_authority(old: &Document, new: &Document, loosened: &mut Vec<String>)
             loosened.push(format!("somebody leaves group {group}, which may freeze"));
         }
     }
-}
-
-fn same_clause(old: &Document, before: &Clause, new: &Document, after: &Clause) -> bool {
-    before == after && same_people(old, &before.quorum, new)
 }
 
 fn same_people(old: &Document, quorum: &[Requirement], new: &Document) -> bool {
@@ -201,9 +205,7 @@ fn compare_people(old: &Document, new: &Document, loosened: &mut Vec<String>) {
         }
     }
     for person in old.people().keys().filter(|id| !new.people().contains_key(id)) {
-        loosened.push(format!(
-            "{person} is removed and can no longer reject; keep the person, without groups"
-        ));
+        loosened.push(format!("person {person} is removed and can no longer reject payments"));
     }
 }
 
@@ -211,14 +213,11 @@ fn compare_machines(old: &Document, new: &Document, loosened: &mut Vec<String>) 
     for machine in new.machines().values() {
         match old.machines().get(&machine.id) {
             None => loosened.push(format!("machine {} is new", machine.id)),
-            Some(before)
-                if before.key != machine.key
-                    || before.may_count_as_human != machine.may_count_as_human =>
-            {
-                loosened.push(format!(
-                    "the key or may_count_as_human of machine {} changes",
-                    machine.id
-                ));
+            Some(before) if before.key != machine.key => {
+                loosened.push(format!("the key of machine {} changes", machine.id));
+            }
+            Some(before) if before.may_count_as_human != machine.may_count_as_human => {
+                loosened.push(format!("whether machine {} counts as a person changes", machine.id));
             }
             Some(_) => {}
         }
@@ -301,22 +300,12 @@ fn unconfined_change(new: &Document, before: &Wallet, wallet: &Wallet) -> Option
 fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     for wallet in new.wallets().values() {
         let before = old.wallets().get(&wallet.id);
-        let tighter = before.is_some_and(|before| {
-            before.key_id == wallet.key_id
-                && before.chain == wallet.chain
-                && before.path == wallet.path
-                && wallet.kinds.is_subset(&before.kinds)
-                && wallet.max_fee <= before.max_fee
-                && wallet.max_replacement_fee <= before.max_replacement_fee
-                && wallet.refresh_every == before.refresh_every
-                // The default varies by transaction, so only two stated allowances compare.
-                && match (before.fee_allowance, wallet.fee_allowance) {
-                    (Some(before), Some(after)) => before <= after,
-                    (before, after) => before == after,
-                }
-        });
-        if !tighter {
-            loosened.push(format!("wallet {} is new, redefined, or less restricted", wallet.id));
+        match before {
+            None => loosened.push(format!("wallet {} is new", wallet.id)),
+            Some(before) => {
+                let gains = wallet_gains(before, wallet);
+                loosened.extend(gains.map(|gain| format!("wallet {}: {gain}", wallet.id)));
+            }
         }
         if let Some(range) = &wallet.children
             && !before
@@ -340,6 +329,32 @@ fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     }
 }
 
+/// Lists the ways in which a wallet is redefined or less restricted.
+fn wallet_gains(before: &Wallet, after: &Wallet) -> impl Iterator<Item = &'static str> {
+    // The default varies by transaction, so only two stated allowances compare.
+    let keeps_allowance = match (before.fee_allowance, after.fee_allowance) {
+        (Some(before), Some(after)) => before <= after,
+        (before, after) => before == after,
+    };
+    let keeps_replacement_fee = after.max_replacement_fee <= before.max_replacement_fee;
+
+    failed([
+        (before.key_id == after.key_id, "its key changes"),
+        (before.chain == after.chain, "its chain changes"),
+        (before.path == after.path, "its derivation path changes"),
+        (after.kinds.is_subset(&before.kinds), "it may sign more kinds of transaction"),
+        (after.max_fee <= before.max_fee, "its maximum fee is raised"),
+        (keeps_replacement_fee, "a higher replacement fee needs no new approvals"),
+        (before.refresh_every == after.refresh_every, "its refresh interval changes"),
+        (keeps_allowance, "less may be counted for unbounded fees"),
+    ])
+}
+
+/// Returns the sentences of the checks that fail.
+fn failed<const N: usize>(checks: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
+    checks.into_iter().filter_map(|(is_kept, gain)| (!is_kept).then_some(gain))
+}
+
 /// Reports every change of a smart account (ERC-4337). A new account lets ordinary rules allow its
 /// calls. Without its entry, a rule for one of its functions allows payments that nothing counts.
 fn compare_smart_accounts(old: &Document, new: &Document, loosened: &mut Vec<String>) {
@@ -360,17 +375,23 @@ fn compare_assets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
         let keyed = entries.map(|entry| ((entry.chain, entry.asset), entry));
         keyed.collect::<BTreeMap<_, _>>()
     });
-    let all = before.keys().chain(after.keys());
-    let changed: BTreeSet<_> = all.filter(|key| before.get(key) != after.get(key)).collect();
-    loosened.extend(changed.into_iter().map(|(chain, asset)| {
-        format!("the name or decimals shown to approvers for {asset} on {chain} change")
-    }));
     for (key, entry) in &after {
-        if let Some(old) = before.get(key).filter(|old| old.decimals != entry.decimals) {
+        let AssetEntry { chain, name, decimals, .. } = entry;
+        let Some(earlier) = before.get(key) else {
+            loosened.push(format!("the name {name} is given to an asset on {chain}"));
+            continue;
+        };
+        if earlier.name != *name {
+            loosened.push(format!("{} on {chain} is renamed to {name}", earlier.name));
+        }
+        if earlier.decimals != *decimals {
             loosened.push(format!(
-                "the decimals of {} change from {} to {}: every amount written with this unit becomes a different number of base units",
-                entry.name, old.decimals, entry.decimals
+                "the decimals of {name} change from {} to {decimals}, which changes every amount written in it",
+                earlier.decimals
             ));
         }
+    }
+    for (_, entry) in before.iter().filter(|(key, _)| !after.contains_key(key)) {
+        loosened.push(format!("an asset on {} loses the name {}", entry.chain, entry.name));
     }
 }

@@ -424,11 +424,17 @@ impl Pass {
 
 /// Authenticates and decodes a request, and evaluates it according to the kind of its payload.
 fn decide(evaluation: &Evaluation<'_>, signed: &SignedIntent) -> Decision {
-    let request = match evaluation.request(signed) {
-        Ok(request) => request,
-        Err(reasons) => return Decision::Denied(reasons),
-    };
+    match evaluation.request(signed) {
+        Ok(request) => decide_request(evaluation, signed, request),
+        Err(reasons) => Decision::Denied(reasons),
+    }
+}
 
+fn decide_request<'a>(
+    evaluation: &Evaluation<'a>,
+    signed: &SignedIntent,
+    request: Request<'a>,
+) -> Decision {
     let mut denials = Vec::new();
     if evaluation.facts.frozen {
         denials.push(

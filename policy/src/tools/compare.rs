@@ -11,8 +11,9 @@ mod words;
 
 use std::collections::BTreeSet;
 
-pub use self::cautions::{Cautions, NewKey, cautions};
+pub use self::cautions::{Cautions, NewKey, TinyAmount, cautions};
 pub use self::words::{KEYS, PARTS};
+use crate::base::id::WalletId;
 use crate::base::time::Period;
 use crate::governance::classify::classify;
 use crate::rules::document::amount_format::AmountFormat;
@@ -51,6 +52,8 @@ pub struct Difference {
     pub part: &'static str,
     /// The entry's name; empty for a section that occurs only once.
     pub name: String,
+    /// The wallets that a changed rule names in the new document. Empty for any other difference.
+    pub wallets: Vec<WalletId>,
     /// The kind of edit.
     pub action: Action,
     /// The changed key, or all keys of an added or removed entry.
@@ -146,6 +149,7 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
     sections::visit(&mut walk);
     let mut differences = walk.found;
     set_formats(&mut differences, whole_old, whole_new);
+    set_wallets(&mut differences, new);
 
     if whole.change == Change::Loosen
         && differences.iter().all(|difference| difference.direction != Direction::Loosens)
@@ -184,6 +188,7 @@ pub fn describe(document: &Document) -> Vec<Difference> {
             self.1.extend(entries.map(|(name, entry)| Difference {
                 part: section.name,
                 name,
+                wallets: Vec::new(),
                 action: Action::Added,
                 fields: changed_fields(section, None, Some(&entry)),
                 direction: Direction::Loosens,
@@ -235,6 +240,7 @@ impl Visitor for DifferenceCollector<'_> {
                 self.found.push(Difference {
                     part: section.name,
                     name: name.clone(),
+                    wallets: Vec::new(),
                     action,
                     fields,
                     direction,
@@ -314,6 +320,17 @@ fn set_formats(differences: &mut [Difference], old: &Document, new: &Document) {
                 AmountFormat::of_entry([old, new], part, name, &field.before),
                 AmountFormat::of_entry([new, old], part, name, &field.after),
             ];
+        }
+    }
+}
+
+/// Sets the wallets of the changed rules.
+fn set_wallets(differences: &mut [Difference], new: &Document) {
+    for Difference { part, name, action, wallets, .. } in differences {
+        if (*part, *action) == ("rule", Action::Changed)
+            && let Some(rule) = new.rules().iter().find(|rule| rule.id.as_str() == name)
+        {
+            wallets.extend(rule.matches.wallets.iter().flatten().cloned());
         }
     }
 }

@@ -6,8 +6,6 @@ use std::collections::BTreeSet;
 
 use toml::de::DeTable;
 
-use crate::base::credential::CredentialKey;
-use crate::base::id::{CredentialId, PersonId};
 use crate::base::problem::DocumentError;
 use crate::base::record_id::{PolicyHash, RecordId};
 use crate::rules::document::Document;
@@ -16,13 +14,9 @@ use crate::rules::document::Document;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DraftError {
-    /// The document is invalid before or after the edit, for example because of a duplicate
-    /// credential name or key.
+    /// The document is invalid before or after the edit.
     #[error(transparent)]
     Document(#[from] DocumentError),
-    /// The document has no such person.
-    #[error("the policy has no person {0}; add the person first")]
-    NoPerson(PersonId),
     /// The position for the edit was not found in the text.
     #[error("the document's layout cannot be edited automatically; edit it by hand")]
     Unusual,
@@ -44,24 +38,6 @@ pub fn successor(active: &[u8]) -> Result<String, DraftError> {
     }))
 }
 
-/// Adds a credential to a person, in the same TOML style as that person's other credentials.
-///
-/// # Errors
-/// [`DraftError`].
-pub fn with_credential(
-    text: &str,
-    person: &PersonId,
-    credential: &CredentialId,
-    key: &CredentialKey,
-) -> Result<String, DraftError> {
-    if !Document::parse(text.as_bytes())?.people().contains_key(person) {
-        return Err(DraftError::NoPerson(person.clone()));
-    }
-    let mut pairs = key.toml_pairs();
-    pairs.insert(0, format!("id = \"{credential}\""));
-    validated(add_credential(text, person, pairs))
-}
-
 /// Adds these restrictions to `lift`.
 ///
 /// # Errors
@@ -81,23 +57,6 @@ fn validated(text: Option<String>) -> Result<String, DraftError> {
     let text = text.ok_or(DraftError::Unusual)?;
     Document::parse(text.as_bytes())?;
     Ok(text)
-}
-
-fn add_credential(text: &str, person: &PersonId, mut pairs: Vec<String>) -> Option<String> {
-    let root = DeTable::parse(text).ok()?.into_inner();
-    let people = root.get("person")?.get_ref().as_array()?.iter();
-    let mut people = people.filter_map(|item| item.get_ref().as_table());
-    let entry = people.find(|table| {
-        table.get("id").and_then(|id| id.get_ref().as_str()) == Some(person.as_str())
-    })?;
-    let last = entry.get("credential")?.get_ref().as_array()?.last()?;
-    if text.get(last.span())?.starts_with('{') {
-        let end = last.span().end;
-        return replace(text, end..end, &format!(", {{ {} }}", pairs.join(", ")));
-    }
-    let values = last.get_ref().as_table()?.values().map(toml::Spanned::span);
-    pairs.insert(0, "[[person.credential]]".to_owned());
-    add_lines(text, values.max_by_key(|span| span.end)?, &pairs)
 }
 
 /// Returns the position of a top-level key's value.

@@ -92,12 +92,16 @@ pub fn pasted_recipient(
 ) -> Result<Address, PrepareError> {
     let chain = resolve_selector(document, wallet, &[])?.wallet.chain;
     // A sweep of the whole balance has no amount yet.
-    let payment = if amount.to_ascii_lowercase().starts_with("all") {
-        None
-    } else {
-        Some(resolve_amount(document.assets(), chain, amount).map_err(PrepareError::Amount)?)
-    };
-    Ok(recipient.recipient(chain, payment)?)
+    if amount.to_ascii_lowercase().starts_with("all") {
+        return Ok(recipient.recipient(chain, None)?);
+    }
+
+    let (asset, paid) =
+        resolve_amount(document.assets(), chain, amount).map_err(PrepareError::Amount)?;
+    Ok(match network_unit(document, chain, asset) {
+        Some(unit) => recipient.recipient_in_unit(chain, (asset, paid), unit)?,
+        None => recipient.recipient(chain, Some((asset, paid)))?,
+    })
 }
 
 /// Converts an amount of the native coin; a plain integer is in base units.

@@ -115,12 +115,12 @@ fn a_budget_that_starts_at_zero_loosens_even_if_it_is_lower() {
 fn a_higher_or_missing_bound_loosens() {
     let strict = budget("each = '2 SOL'\ncount = 5");
     let edits = [
-        ("each = '2 SOL'", "each = '2.000000001 SOL'", "`each`"),
-        ("each = '2 SOL'", "", "`each`"),
-        ("max = '10 SOL'", "max = '10.000000001 SOL'", "`max`"),
-        ("max = '10 SOL'", "", "`max`"),
-        ("count = 5", "count = 6", "`count`"),
-        ("count = 5", "", "`count`"),
+        ("each = '2 SOL'", "each = '2.000000001 SOL'", "amount per request"),
+        ("each = '2 SOL'", "", "amount per request"),
+        ("max = '10 SOL'", "max = '10.000000001 SOL'", "its total"),
+        ("max = '10 SOL'", "", "its total"),
+        ("count = 5", "count = 6", "number of payments"),
+        ("count = 5", "", "number of payments"),
     ];
     for (from, to, reason) in edits {
         assert_stricter(&strict, &strict.edit(from, to), reason);
@@ -130,8 +130,8 @@ fn a_higher_or_missing_bound_loosens() {
 #[test]
 fn a_window_tightens_only_if_it_is_longer_by_a_whole_step() {
     let hour = budget("");
-    assert_stricter(&hour.edit("'1h'", "'61m'"), &hour, "`window`");
-    assert_incomparable(&hour.edit("'1h'", "'3659s'"), &hour, "`window`");
+    assert_stricter(&hour.edit("'1h'", "'61m'"), &hour, "its window");
+    assert_incomparable(&hour.edit("'1h'", "'3659s'"), &hour, "its window");
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn a_rule_for_a_group_is_not_kept_by_a_list_of_its_members() {
     assert_stricter(&denied, &denied.edit(group, names), "deny rule desk");
 
     let delayed = policy(&(for_desk("effect = 'allow'\ndelay = '1h'") + ALLOW_ALL));
-    assert_stricter(&delayed, &delayed.edit(group, names), "rule desk: the delay");
+    assert_stricter(&delayed, &delayed.edit(group, names), "rule desk: it no longer applies");
 
     // Here it is the group that allows more.
     let allowed = policy(&for_desk("effect = 'allow'"));
@@ -252,7 +252,7 @@ fn an_asset_that_is_counted_differently_loosens() {
     // The budget keeps its unit, which then names another token.
     let in_tokens = budget("other_assets = 'ignore'").edit("10 SOL", "10 USDC");
     let moved = in_tokens.edit(&TOKEN.to_string(), &Asset::SplMint([8; 32]).to_string());
-    assert_incomparable(&in_tokens, &moved, "the name or decimals");
+    assert_incomparable(&in_tokens, &moved, "the name USDC");
 }
 
 #[test]

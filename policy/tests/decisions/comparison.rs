@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 
 use quorate_policy::chain::Address;
 use quorate_policy::compare::{Difference, KEYS, PARTS, cautions, compare, describe};
-use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::{Document, PolicyHash};
-use quorate_policy::draft::{DraftError, successor, with_credential};
+use quorate_policy::draft::successor;
 use quorate_policy::governance::Change;
-use quorate_policy::passkey::SoftwareAuthenticator;
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::support::{address, document, parse, place, public, wallet};
@@ -65,7 +63,7 @@ fn each_difference_is_reported_with_its_direction() {
             "tightens: wallet cold-sol, maximum fee: was 0.00005 SOL; now 0.00004 SOL",
             "tightens: rule cold, signing delay: was 12 hours; now 13 hours",
             "loosens: rule hot-large, approvals: no longer 1 of risk",
-            "loosens: rule hot-small, limits: was at most 5 SOL per transaction; \
+            "loosens: rule hot-small (wallet hot-sol), limits: was at most 5 SOL per transaction; \
              now at most 6 SOL per transaction",
         ]
     );
@@ -184,38 +182,27 @@ fn a_successor_differs_in_two_lines_however_the_file_was_saved() {
 }
 
 #[test]
-fn a_credential_is_added_to_its_person_and_nothing_else_changes() {
-    let device =
-        SoftwareAuthenticator::new(&[7; 32], "example.org", "https://pay.example.org").unwrap();
-    let key = CredentialKey::from(device.passkey());
-    let add = |text: &str, person: &str| {
-        with_credential(text, &person.parse().unwrap(), &"tablet".parse().unwrap(), &key)
+fn an_amount_that_may_lack_its_unit_raises_a_caution() {
+    let old = parse(FULL);
+    let tiny = |from: &str, to: &str| {
+        let found = cautions(Some(&old), &parse(&FULL.edit_first(from, to)), None).tiny_amounts;
+        Vec::from_iter(
+            found.iter().map(|one| format!("{}: {}, {}", one.rule, one.amount, one.whole)),
+        )
     };
-    let own = format!("id = 'a', kind = 'ed25519', key = '{}'", hex::encode(public("zoe", "a")));
-    for (person, text) in [
-        ("alice", FULL.replace('\n', "\r\n")),
-        ("zoe", format!("{FULL}[[person]]\nid = 'zoe'\ncredential = [\n  {{ {own} }}, # first\n]")),
-        (
-            "zoe",
-            format!(
-                "{FULL}[[person]]\nid = 'zoe'\n[[person.credential]]\n{} # last",
-                own.edit(", ", "\n")
-            ),
-        ),
-    ] {
-        let next = add(&text, person).unwrap();
-        let differences = compare(&parse(&text), &parse(&next)).differences;
-        let [one] = differences.as_slice() else { panic!("{differences:?}") };
-        let words = one.to_string();
-        assert!(words.starts_with(&format!("new credential {person}/tablet")), "{words}");
-        assert!(words.contains("https://pay.example.org"), "{words}");
-        assert_eq!(next.matches('#').count(), text.matches('#').count());
-        assert!(
-            matches!(add(&next, "bob"), Err(DraftError::Document(_))),
-            "one key for two people"
-        );
-    }
-    assert!(matches!(add(FULL, "zoe"), Err(DraftError::NoPerson(_))));
+    let limit = "max = \"5000000000\"";
+    assert_eq!(tiny(limit, "max = '80'"), ["hot-small: 0.00000008 SOL, 80 SOL"]);
+    assert!(tiny(limit, "max = '0.5 SOL'").is_empty());
+    assert!(tiny(limit, "max = '0'").is_empty());
+    assert_eq!(
+        tiny("amount_over = \"1000000000\"", "amount_over = '2'"),
+        ["hot-large: 0.000000002 SOL, 2 SOL"]
+    );
+    // This is tiny only beside the 10,000 USDC that it replaces.
+    assert_eq!(
+        tiny("max = \"10000000000\"", "max = '2000000'"),
+        ["bridge: 2 USDC, 2,000,000 USDC"]
+    );
 }
 
 #[test]
@@ -284,12 +271,7 @@ fn a_new_address_is_the_only_reason_and_names_no_rule() {
     let (old, new) = (two_chains(""), two_chains(&ethereum_entry("acme", 2)));
     let comparison = compare(&parse(&old), &parse(&new));
     assert_eq!(comparison.change, Change::Loosen);
-    assert_eq!(
-        comparison.reasons,
-        [
-            "allow-list entry acme is new, has a different address, or is usable earlier or for more assets"
-        ]
-    );
+    assert_eq!(comparison.reasons, ["allow-list entry acme is new"]);
 }
 
 /// The classifications must match those of released builds, because stored histories depend on
@@ -300,7 +282,7 @@ fn a_removed_address_names_only_rules_of_its_chain() {
     let (desk, exchange) = (address("desk", place(1), LISTED), ethereum_entry("exchange", 1));
     let unnamed =
         "an allow-list entry is removed or narrowed while a rule allows unlisted addresses";
-    let named = "rule hot-sol: fewer approvals of group treasury are required";
+    let named = "rule hot-sol: it no longer applies to some allow-list entries, which another rule may allow without its conditions";
     for (more, removed, change, reasons) in [
         ("", &desk, Change::Tighten, vec![]),
         (open, &desk, Change::Loosen, vec![named]),

@@ -10,7 +10,7 @@ mod fixture;
 mod outcome;
 mod payload;
 mod policy;
-mod random;
+pub(super) mod random;
 mod request;
 mod rule;
 mod tally;

@@ -114,7 +114,7 @@ fn the_examples_of_eip_681() {
     }
 
     let unicorn = "ethereum:0x89205a3a3b2a69de6dbf7f01ed13b2108b2c43e7/transfer?address=0x8e23ee67d1332ad560396262c48ffbb01f93d052&uint256=1";
-    assert_eq!(PastedAddress::parse(unicorn), Err(PasteError::Token));
+    assert_eq!(read(unicorn, "ethereum:1", 1), Err(PasteError::Token));
     let on_base = format!("ethereum:{ETHEREUM}@8453");
     assert_eq!(read(&on_base, "ethereum:1", 1), other_network("ethereum:8453", "ethereum:1"));
 }
@@ -154,6 +154,31 @@ fn the_examples_of_caip_10() {
         "polkadot:b0a8d493285c2df73290dfb7e61f870f:5hmuyxw9xdgbpptgypokw4thfyoe3ryenebr381z9iaegmfy",
     ] {
         assert!(matches!(PastedAddress::parse(text), Err(PasteError::UnknownNetwork(_))), "{text}");
+    }
+}
+
+#[test]
+fn a_link_for_a_token_pays_only_that_token_and_amount() {
+    const CONTRACT: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
+    const MINT: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
+    let erc20 = format!("ethereum:{CONTRACT}@1/transfer?address={ETHEREUM}&uint256=2.5e6");
+    let spl = format!("solana:{SOLANA}?amount=2.50&spl-token={MINT}");
+
+    for (link, network, token, other, payee) in [
+        (erc20, "ethereum:1", format!("erc20:{CONTRACT}"), format!("erc20:{ETHEREUM}"), ETHEREUM),
+        (spl, "solana:mainnet", format!("spl:{MINT}"), format!("spl:{SOLANA}"), SOLANA),
+    ] {
+        let pay = |text: &str, asset: &str, base_units| {
+            let payment = (Asset::parse(asset).unwrap(), Amount::from_u64(base_units));
+            PastedAddress::parse(text)?.recipient_in_unit(chain(network), payment, ("USDC", 6))
+        };
+        assert_eq!(pay(&link, &token, 2_500_000), Ok(Address::parse(payee).unwrap()));
+        assert_eq!(pay(&link, &token, 2_500), Err(PasteError::OtherAmount("2.5 USDC".to_owned())));
+        assert_eq!(pay(&link, &other, 2_500_000), Err(PasteError::Token));
+        assert_eq!(pay(&link, "native", 2_500_000), Err(PasteError::Token));
+        for repeated in [format!("address={CONTRACT}"), format!("spl-token={SOLANA}")] {
+            assert!(pay(&format!("{link}&{repeated}"), &token, 2_500_000).is_err(), "{repeated}");
+        }
     }
 }
 

@@ -78,9 +78,9 @@ pub enum PasteError {
         "is a link with an invalid or repeated amount; ask the payee for the address and the amount"
     )]
     InvalidAmount,
-    /// The link asks for a token.
+    /// The link asks for a token that is not paid, or that cannot be compared with the payment.
     #[error(
-        "is a link that asks for a token; give the payee's own address, not the token's, and name the token in the amount"
+        "is a link that asks for a token; pay in that token, or give the payee's own address, not the token's"
     )]
     Token,
     /// The link asks for a memo or a tag.

@@ -3,7 +3,8 @@
 use super::error::{PasteError, excerpt};
 use super::{PastedAddress, networks, read_address};
 use crate::base::amount::Amount;
-use crate::chains::types::{Chain, Family, Network};
+use crate::chains::token_at;
+use crate::chains::types::{Asset, Chain, Family, Network};
 
 /// Parts of the names that wallets give to unofficial parameters which change a payment.
 const ESSENTIAL_WORDS: [&str; 10] =
@@ -14,10 +15,22 @@ pub(super) fn parse(family: Family, text: &str) -> Result<PastedAddress, PasteEr
     // No standard has the slashes, but programs that expect a host write them.
     let text = text.strip_prefix("//").unwrap_or(text);
     let (path, query) = text.split_once('?').unwrap_or((text, ""));
-    let (target, chain) =
-        if family == Family::Ethereum { split_ethereum_path(path)? } else { (path, None) };
+    let token_path = path.strip_suffix("/transfer");
+    let (target, chain) = match family {
+        Family::Ethereum => split_ethereum_path(token_path.unwrap_or(path))?,
+        _ => (path, None),
+    };
 
-    let parameters = parameters(query);
+    let mut parameters = parameters(query);
+    let (target, token, amount_key) = match (family, token_path) {
+        // The path names the token's contract, and a parameter the payee.
+        (Family::Ethereum, Some(_)) => {
+            (take(&mut parameters, "address").unwrap_or_default(), Some(target), "uint256")
+        }
+        (Family::Ethereum, None) => (target, None, "value"),
+        (Family::Solana, _) => (target, take(&mut parameters, "spl-token"), "amount"),
+        _ => (target, None, "amount"),
+    };
     let bare = if family == Family::Bitcoin && target.is_empty() {
         offered_address(&parameters)?
     } else {
@@ -26,7 +39,19 @@ pub(super) fn parse(family: Family, text: &str) -> Result<PastedAddress, PasteEr
     if bare.address.family() != family {
         return Err(PasteError::PrefixMismatch);
     }
-    Ok(PastedAddress { chain, amount: requested_amount(family, &parameters)?, ..bare })
+    let token = token.map(read_token).transpose()?;
+    let amount = requested_amount(family, amount_key, &parameters)?;
+    Ok(PastedAddress { chain, token, amount, ..bare })
+}
+
+/// Removes the first parameter with a key, and returns its value. A repetition is refused later.
+fn take<'t>(parameters: &mut Vec<(String, &'t str)>, key: &str) -> Option<&'t str> {
+    let index = parameters.iter().position(|(other, _)| other == key)?;
+    Some(parameters.remove(index).1)
+}
+
+fn read_token(text: &str) -> Result<Asset, PasteError> {
+    read_address(text).ok().and_then(|token| token_at(token.address)).ok_or(PasteError::Token)
 }
 
 /// Splits a query into keys and values. The keys are in lower case, because QR codes use upper case.
@@ -76,10 +101,8 @@ pub(super) fn is_transaction_request(text: &str) -> bool {
 /// Splits `[pay-]ADDRESS[@CHAIN_ID]`. With a function after it, the address is a contract's and not
 /// the payee's.
 fn split_ethereum_path(path: &str) -> Result<(&str, Option<Chain>), PasteError> {
-    match path.split_once('/') {
-        Some((_, "transfer")) => return Err(PasteError::Token),
-        Some(_) => return Err(PasteError::Call),
-        None => {}
+    if path.contains('/') {
+        return Err(PasteError::Call);
     }
     let path = path.strip_prefix("pay-").unwrap_or(path);
     match path.split_once('@') {
@@ -100,9 +123,9 @@ fn ethereum_chain(id: &str) -> Result<Chain, PasteError> {
 /// Returns the amount that a query asks for, if its other parameters leave the payment unchanged.
 fn requested_amount(
     family: Family,
+    amount_key: &str,
     parameters: &[(String, &str)],
 ) -> Result<Option<Amount>, PasteError> {
-    let amount_key = if family == Family::Ethereum { "value" } else { "amount" };
     let mut amount = None;
     for (key, value) in parameters {
         if key != amount_key {
@@ -135,7 +158,7 @@ fn check_ignorable(family: Family, key: &str) -> Result<(), PasteError> {
     }
 }
 
-/// Converts whole coins, or on Ethereum wei with an optional exponent, to base units.
+/// Converts whole coins, or on Ethereum base units with an optional exponent, to base units.
 fn parse_amount(family: Family, text: &str) -> Option<Amount> {
     match family {
         Family::Bitcoin => scale(text, Chain::Bitcoin(Network::Mainnet).coin().decimals),

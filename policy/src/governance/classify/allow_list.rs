@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::failed;
 use crate::chains::types::{Asset, Chain};
 use crate::rules::document::{AddressEntry, Document, Match};
 
@@ -16,18 +17,17 @@ pub(super) fn compare_addresses(old: &Document, new: &Document, loosened: &mut V
         entries.map(|entry| ((entry.chain, entry.label.as_str()), entry)).collect();
 
     for entry in new.addresses() {
-        let before = by_label.get(&(entry.chain, entry.label.as_str()));
-        let tighter = before.is_some_and(|before| {
-            before.to == entry.to
-                && entry.assets.is_subset(&before.assets)
-                && entry.usable_after_ms >= before.usable_after_ms
-        });
-        if !tighter {
-            loosened.push(format!(
-                "allow-list entry {} is new, has a different address, or is usable earlier or for more assets",
-                entry.label
-            ));
-        }
+        let label = &entry.label;
+        let Some(before) = by_label.get(&(entry.chain, label.as_str())) else {
+            loosened.push(format!("allow-list entry {label} is new"));
+            continue;
+        };
+        let gains = failed([
+            (before.to == entry.to, "has a different address"),
+            (entry.assets.is_subset(&before.assets), "is usable for more assets"),
+            (entry.usable_after_ms >= before.usable_after_ms, "is usable earlier"),
+        ]);
+        loosened.extend(gains.map(|gain| format!("allow-list entry {label} {gain}")));
     }
 }
 

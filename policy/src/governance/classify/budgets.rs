@@ -8,6 +8,7 @@
 //! `except_to`, and on the members of the groups in `above`. Other modules compare those.
 
 use super::approvals::missing_approvals;
+use super::failed;
 use super::matches::{follows_group, recipients_contain, set_contains};
 use super::rules::{is_window_kept, reach};
 use crate::rules::document::budget::Budget;
@@ -78,16 +79,16 @@ fn match_gains(
 
 /// Lists the ways in which a budget has room for more.
 fn bound_gains(before: &Budget, after: &Budget) -> impl Iterator<Item = &'static str> {
-    let keeps_counters = after.unit == before.unit && after.per == before.per;
     let keeps_window =
         before.window.is_none_or(|old| after.window.is_some_and(|new| is_window_kept(new, old)));
 
     failed([
-        (keeps_counters, "its unit or `per` changes, so it starts at zero"),
-        (is_bound_kept(after.each, before.each), "`each` is raised or removed"),
-        (is_bound_kept(after.max, before.max), "`max` is raised or removed"),
-        (is_bound_kept(after.count, before.count), "`count` is raised or removed"),
-        (keeps_window, "`window` is shortened, removed, or longer by less than a sixtieth"),
+        (after.unit == before.unit, "its unit changes, so it starts at zero"),
+        (after.per == before.per, "it is split differently, so it starts at zero"),
+        (is_bound_kept(after.each, before.each), "its amount per request is raised or removed"),
+        (is_bound_kept(after.max, before.max), "its total is raised or removed"),
+        (is_bound_kept(after.count, before.count), "its number of payments is raised or removed"),
+        (keeps_window, "its window is shortened, removed, or longer by less than a sixtieth"),
     ])
 }
 
@@ -106,9 +107,4 @@ fn above_gains(before: &Budget, after: &Budget, new: &Document) -> Vec<String> {
 
 fn is_bound_kept<T: Ord>(new: Option<T>, old: Option<T>) -> bool {
     old.is_none_or(|old| new.is_some_and(|new| new <= old))
-}
-
-/// Returns the sentences of the checks that fail.
-fn failed<const N: usize>(checks: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
-    checks.into_iter().filter_map(|(is_kept, gain)| (!is_kept).then_some(gain))
 }

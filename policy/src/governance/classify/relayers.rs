@@ -9,6 +9,7 @@
 //! holders* are the nodes among which each rolling limit is divided. `Document::quota_holders` returns
 //! them.
 
+use super::failed;
 use super::rules::is_window_kept;
 use crate::rules::document::Document;
 use crate::rules::document::relayer::{Relayer, relayers};
@@ -85,10 +86,9 @@ fn gains(before: &Relayer, after: &Relayer) -> impl Iterator<Item = &'static str
             .is_some_and(|old| new.count <= old.count && is_window_kept(new.window, old.window))
     });
 
-    let checks = [
+    failed([
         (keeps_retries, "retries are newly allowed or need fewer approvals"),
         (keeps_observers, "observers can newly end a round, or fewer of them are needed"),
         (keeps_cancellations, "more cancellations are allowed"),
-    ];
-    checks.into_iter().filter_map(|(is_kept, gain)| (!is_kept).then_some(gain))
+    ])
 }

@@ -17,12 +17,12 @@ use std::collections::BTreeSet;
 use super::allow_list::Losses;
 use super::approvals::missing_approvals;
 use super::definitions::compare_definitions;
-use super::matches::{Nesting, Selection};
+use super::matches::{Nesting, Selection, set_contains};
 use super::wrapped::coin_limits;
 use crate::base::id::{PrincipalId, WalletId};
 use crate::base::time::Period;
 use crate::rules::document::legacy::Semantics;
-use crate::rules::document::{Destinations, Document, Effect, Limit, Match, Rule, Wallet};
+use crate::rules::document::{Destinations, Document, Effect, Limit, Match, Rule, Scope, Wallet};
 use crate::rules::evaluate::explicit::ExplicitOperation;
 use crate::rules::evaluate::wrapped::covers_coins;
 use crate::rules::ledger::bucket_ms;
@@ -47,7 +47,9 @@ pub(super) fn compare_rules(
             has_container(&new_rules.deny, deny, &Selection::narrowed(old, deny, &reach))
         };
         if !reach(&deny.matches, new).is_none_or(is_kept) {
-            loosened.push(format!("deny rule {} is removed or narrowed", deny.id));
+            let is_narrowed = same_name(&new_rules.deny, deny).is_some();
+            let edit = if is_narrowed { "narrowed" } else { "removed" };
+            loosened.push(format!("deny rule {} is {edit}", deny.id));
         }
     }
 
@@ -75,14 +77,14 @@ pub(super) fn compare_rules(
         // The allowance is part of the total, so a higher one lets smaller payments match.
         let is_raised = |wallet: &Wallet| {
             let before = old.wallets().get(&wallet.id);
-            wallet.fee_allowance > before.and_then(|before| before.fee_allowance)
+            before.is_some_and(|before| wallet.fee_allowance > before.fee_allowance)
         };
         let mut wallets = new.wallets_matching(&allow.matches);
         if semantics == Semantics::Current
             && allow.matches.amount_over.is_some()
             && wallets.any(is_raised)
         {
-            loosened.push(format!("rule {} matches more: a fee_allowance rises", allow.id));
+            loosened.push(format!("rule {} matches more, as more is counted for fees", allow.id));
         }
     }
 
@@ -91,21 +93,25 @@ pub(super) fn compare_rules(
         let Some(reach) = reach(&allow.matches, new) else {
             continue;
         };
-        let is_list_shorter = reach.to == Destinations::Allowlist && !losses.is_empty();
         let selection = Selection::narrowed(old, allow, &reach);
-        let mut dropped = new_rules.dropped_conditions(allow, &selection, is_list_shorter);
-        if is_list_shorter && !dropped.is_empty() && !losses.affect(&reach, new) {
+        let mut is_list_shorter = reach.to == Destinations::Allowlist && !losses.is_empty();
+        let mut drops = new_rules.drops_conditions(allow, &selection, is_list_shorter);
+        if is_list_shorter && drops && !losses.affect(&reach, new) {
             // Only entries of other chains or assets were lost, so this rule is not reported. The
             // change is still a loosening: nodes classify their stored history again at each start,
             // and every build must reach the same result.
             is_unproven = true;
-            dropped = new_rules.dropped_conditions(allow, &selection, false);
+            is_list_shorter = false;
+            drops = new_rules.drops_conditions(allow, &selection, false);
         }
-        if dropped.is_empty() {
-            let wrapped = new_rules.dropped_for_wrapped(allow, &selection);
-            dropped.extend(wrapped.iter().map(|what| format!("for wrapped coins, {what}")));
+
+        let scope = if drops { "" } else { "for wrapped coins, " };
+        if drops || new_rules.drops_for_wrapped(allow, &selection) {
+            let escapes_list =
+                drops && is_list_shorter && new_rules.escapes_list(allow, &selection);
+            let edits = new_rules.edits_of(allow, &reach, &selection, escapes_list);
+            loosened.extend(edits.iter().map(|edit| format!("rule {}: {scope}{edit}", allow.id)));
         }
-        loosened.extend(dropped.into_iter().map(|what| format!("rule {}: {what}", allow.id)));
     }
 
     if is_unproven && loosened.is_empty() {
@@ -148,11 +154,11 @@ impl<'d> Rules<'d> {
         candidates.any(|(rule, wide)| operation.is_explicit_in(rule) && wide.contains(narrow))
     }
 
-    /// The conditions of an old rule on the coin without which these rules allow wrapped coins. Deny
-    /// rules on the coin are not counted, because older builds do not apply them to the token.
-    fn dropped_for_wrapped(&self, old: &Rule, reach: &Selection<'_>) -> Vec<String> {
+    /// Returns whether these rules allow wrapped coins without a condition of an old rule on the coin.
+    /// Deny rules on the coin are not counted, because older builds do not apply them to the token.
+    fn drops_for_wrapped(&self, old: &Rule, reach: &Selection<'_>) -> bool {
         if self.nesting == Nesting::Ignored || !covers_coins(&old.matches) {
-            return Vec::new();
+            return false;
         }
 
         let missing = |covering: &[&Rule]| match self.semantics {
@@ -164,38 +170,37 @@ impl<'d> Rules<'d> {
         if missing(successor.as_slice()).is_empty()
             || !self.allow.iter().any(|(_, other)| other.may_allow_wrapped(reach, self.semantics))
         {
-            return Vec::new();
+            return false;
         }
         let covering = self.allow.iter().filter(covers).map(|(rule, _)| *rule);
-        missing(&covering.collect::<Vec<_>>())
+        !missing(&covering.collect::<Vec<_>>()).is_empty()
     }
 
-    /// The conditions of an old allow rule that these rules no longer impose on everything in its
-    /// `reach`.
-    ///
-    /// An address that has left the allow-list (`is_list_shorter`) is matched by no rule about the
-    /// list. That is harmless only if no other rule allows it. Even a rule about the list can, if
-    /// one of the two looks up the called contract and the other the recipient.
-    fn dropped_conditions(
-        &self,
-        old: &Rule,
-        reach: &Selection<'_>,
-        is_list_shorter: bool,
-    ) -> Vec<String> {
-        let missing = |covering: &[&Rule]| missing_conditions(old, covering, self.document);
-        let overlapping = || {
-            let allow = self.allow.iter();
-            allow.filter(|(_, other)| other.may_allow_part_of(reach, self.nesting))
-        };
+    /// Returns the allow rules that can allow something in an old rule's `reach`.
+    fn overlapping(&self, reach: &Selection<'_>) -> impl Iterator<Item = &Selected<'d>> {
+        self.allow.iter().filter(move |(_, other)| other.may_allow_part_of(reach, self.nesting))
+    }
 
-        let is_listed = |rule: &Rule| rule.matches.to == Destinations::Allowlist;
-        let allows_unlisted = |(rule, other): &Selected<'_>| {
+    /// Returns whether an address that has left the allow-list may be paid without the conditions of
+    /// an old rule about the list.
+    ///
+    /// No rule about the list matches that address. That is harmless only if no other rule allows
+    /// it. Even a rule about the list can, if one of the two looks up the called contract and the
+    /// other the recipient.
+    fn escapes_list(&self, old: &Rule, reach: &Selection<'_>) -> bool {
+        self.overlapping(reach).any(|(rule, other)| {
             !is_listed(rule)
                 || (self.semantics == Semantics::Current
                     && (other.may_enclose(self.nesting) || reach.may_enclose(self.nesting))
-                    && !missing(&[rule]).is_empty())
-        };
-        let escapes_list = is_list_shorter && overlapping().any(allows_unlisted);
+                    && !missing_conditions(old, &[rule], self.document).is_empty())
+        })
+    }
+
+    /// Returns whether these rules no longer impose each condition of an old allow rule on everything
+    /// in its `reach`. `is_list_shorter` says that an address has left the allow-list.
+    fn drops_conditions(&self, old: &Rule, reach: &Selection<'_>, is_list_shorter: bool) -> bool {
+        let missing = |covering: &[&Rule]| missing_conditions(old, covering, self.document);
+        let escapes_list = is_list_shorter && self.escapes_list(old, reach);
         let covers = |(rule, selection): &&Selected<'_>| {
             !(escapes_list && is_listed(rule)) && selection.contains(reach)
         };
@@ -204,14 +209,57 @@ impl<'d> Rules<'d> {
         let successor = same_name(&self.allow, old).filter(covers);
         if successor.is_some_and(|(rule, _)| missing(&[rule]).is_empty())
             || has_container(&self.deny, old, reach)
-            || overlapping().next().is_none()
+            || self.overlapping(reach).next().is_none()
         {
-            return Vec::new();
+            return false;
         }
 
         let covering = self.allow.iter().filter(covers).map(|(rule, _)| *rule);
-        missing(&covering.collect::<Vec<_>>())
+        !missing(&covering.collect::<Vec<_>>()).is_empty()
     }
+
+    /// Names the edits by which an old allow rule's conditions are dropped. A rule that matches less
+    /// drops all of them for the rest, although none of them has changed.
+    ///
+    /// The result is never empty for a rule that drops a condition, because the classification
+    /// follows from the reasons.
+    fn edits_of(
+        &self,
+        old: &Rule,
+        remaining: &Match,
+        reach: &Selection<'_>,
+        escapes_list: bool,
+    ) -> Vec<String> {
+        let Some((rule, selection)) = same_name(&self.allow, old) else {
+            let edit =
+                if same_name(&self.deny, old).is_some() { "now denies" } else { "is removed" };
+            return vec![format!(
+                "it {edit}, and another rule may allow payments without its conditions"
+            )];
+        };
+
+        let mut edits = missing_conditions(old, &[rule], self.document);
+        let Match { wallets, initiators, .. } = &rule.matches;
+        let lost = if !set_contains(initiators.as_ref(), remaining.initiators.as_ref()) {
+            "initiators"
+        } else if !set_contains(wallets.as_ref(), remaining.wallets.as_ref()) {
+            "wallets"
+        } else if !selection.contains(reach) {
+            "payments"
+        } else if escapes_list || edits.is_empty() {
+            "allow-list entries"
+        } else {
+            return edits;
+        };
+        edits.push(format!(
+            "it no longer applies to some {lost}, which another rule may allow without its conditions"
+        ));
+        edits
+    }
+}
+
+fn is_listed(rule: &Rule) -> bool {
+    rule.matches.to == Destinations::Allowlist
 }
 
 fn same_name<'r, 'd>(rules: &'r [Selected<'d>], like: &Rule) -> Option<&'r Selected<'d>> {
@@ -258,7 +306,13 @@ fn missing_conditions(old: &Rule, covering: &[&Rule], document: &Document) -> Ve
         };
         let parts = [Limit { count: None, ..limit.clone() }, Limit { max: None, ..limit.clone() }];
         if parts.iter().any(|part| (part.max.is_some() || part.count.is_some()) && !kept(part)) {
-            missing.push(format!("a {} limit is raised or removed", limit.scope.as_str()));
+            let scope = match limit.scope {
+                Scope::Asset => "for all wallets",
+                Scope::Destination => "per recipient",
+                Scope::Tx => "per payment",
+                Scope::Wallet => "per wallet",
+            };
+            missing.push(format!("a limit {scope} is raised or removed"));
         }
     }
 

@@ -78,6 +78,24 @@ impl Budget {
         self.each
     }
 
+    /// The highest total in a window.
+    #[must_use]
+    pub const fn max(&self) -> Option<Amount> {
+        self.max
+    }
+
+    /// The highest number of payments in a window.
+    #[must_use]
+    pub const fn count(&self) -> Option<u32> {
+        self.count
+    }
+
+    /// The length of the rolling window, if it has a highest total or number.
+    #[must_use]
+    pub const fn window(&self) -> Option<Period> {
+        self.window
+    }
+
     /// The value of its `per` key: `initiator` or `wallet`.
     #[must_use]
     pub fn per(&self) -> Option<&'static str> {

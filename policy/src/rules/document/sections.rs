@@ -366,7 +366,7 @@ const RULE: Section<Rule> = Section {
         "delay": delay => period,
         "delay_from": delay_from => |start| texts((*start == DelayStart::Approval).then_some(start.as_str())),
         "expires": expires => |after| Vec::from_iter(after.map(Value::Period)),
-        "hours": hours => |hours| texts(hours.iter().map(|hours| format!("{hours} ({})", hours.zone_rule()))),
+        "hours": hours => |hours| Vec::from_iter(hours.clone().map(Value::Hours)),
         "acknowledgements": is_strict => |is_strict| texts(is_strict.then_some("strict")),
     ],
 };
@@ -510,7 +510,7 @@ fn effect(effect: &Effect) -> Vec<Value> {
 
 fn destinations(to: &Destinations) -> Vec<Value> {
     match to {
-        Destinations::List(list) => text(&format!("{{ list = \"{list}\" }}")),
+        Destinations::List(list) => vec![Value::List(list.clone())],
         Destinations::Addresses(all) => texts(all),
         Destinations::Allowlist => vec![Value::Allowlist],
         Destinations::Any => vec![Value::Any],

@@ -2,6 +2,8 @@
 
 use core::fmt;
 
+use super::address_list::ListId;
+use super::hours::Hours;
 use super::{Limit, Requirement, Scope};
 use crate::base::amount::{Amount, grouped};
 use crate::base::time::Period;
@@ -39,6 +41,10 @@ pub enum Value {
     HardCap,
     /// A wait that starts with the submission, and needs no approval.
     WithoutApproval(Period),
+    /// The entries of an address list.
+    List(ListId),
+    /// The working hours of a rule.
+    Hours(Hours),
 }
 
 impl fmt::Display for Value {
@@ -59,6 +65,8 @@ impl fmt::Display for Value {
                 )
             }
             Self::HardCap => f.write_str("denied (hard cap)"),
+            Self::Hours(hours) => write!(f, "{hours} ({})", hours.zone_rule()),
+            Self::List(list) => write!(f, "address list {list}"),
             Self::Flag(true) => f.write_str("yes"),
             Self::Flag(false) => f.write_str("no"),
             Self::Limit(limit) => f.write_str(&limit_text(limit, None, Period::in_words)),

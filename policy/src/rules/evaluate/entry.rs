@@ -63,6 +63,31 @@ pub fn evaluate_with(
     }
 }
 
+/// Evaluates a *draft*: a transfer that its initiator has yet to authorise with a passkey. Its
+/// signature is not checked, so the verdict is never [`Verdict::Approved`].
+#[must_use]
+#[cfg(not(quorate_node_only))]
+pub fn evaluate_draft(
+    installed: &Installed,
+    keys: &dyn WalletKeys,
+    draft: &SignedIntent,
+    facts: &Facts<'_>,
+) -> Verdict {
+    let document = installed.document();
+    let first_seen = FirstSeen::new();
+    let evaluation = Evaluation::new(document, installed.hash(), keys, &[], facts, &first_seen);
+    let request = check_sender(installed, draft).map_err(|reason| vec![reason]).and_then(|()| {
+        super::request::Request::check_draft(document, keys, draft.intent(), facts.now_ms)
+    });
+
+    let reasons = match request.map(|request| super::decide_request(&evaluation, draft, request)) {
+        Ok(Decision::Needs(needs)) => return Verdict::Needs(needs),
+        Ok(Decision::Denied(reasons)) | Err(reasons) => reasons,
+        Ok(Decision::Pass(_)) => vec![Reason::new(Code::Undecodable, "a draft must be a transfer")],
+    };
+    Verdict::Denied(Denied { reasons })
+}
+
 /// Denies an opaque message if its signature could count as anything else, or if a restriction of
 /// its wallet cannot be checked.
 fn check_undecoded(

@@ -15,7 +15,7 @@ use crate::base::id::{PrincipalId, WalletId};
 use crate::base::time::format_utc;
 use crate::chains::conflict;
 use crate::chains::context::{DecodeContext, SummaryVersion};
-use crate::chains::intent::SignedIntent;
+use crate::chains::intent::{Intent, SignedIntent};
 use crate::chains::payload::has_authorization;
 use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::{Remarks, Transaction, Transfer, Violation, WalletKeys};
@@ -62,7 +62,33 @@ impl<'d> Request<'d> {
         version: SummaryVersion,
         counting: Counting,
     ) -> Result<Self, Vec<Reason>> {
-        let intent = signed.intent();
+        let authentication = check_initiator(document, signed);
+        Self::check_as(authentication, document, keys, signed.intent(), now_ms, version, counting)
+    }
+
+    /// Like [`Self::check`], as if a passkey of its initiator had authorised the intent.
+    #[cfg(not(quorate_node_only))]
+    pub(super) fn check_draft(
+        document: &'d Document,
+        keys: &dyn WalletKeys,
+        draft: &Intent,
+        now_ms: u64,
+    ) -> Result<Self, Vec<Reason>> {
+        let version = SummaryVersion::V2;
+        let request =
+            Self::check_as(Ok(()), document, keys, draft, now_ms, version, Counting::Current)?;
+        Ok(Self { is_by_passkey: true, ..request })
+    }
+
+    fn check_as(
+        authentication: Result<(), String>,
+        document: &'d Document,
+        keys: &dyn WalletKeys,
+        intent: &Intent,
+        now_ms: u64,
+        version: SummaryVersion,
+        counting: Counting,
+    ) -> Result<Self, Vec<Reason>> {
         let mut reasons = Vec::new();
 
         if intent.cluster_id != document.cluster_id().as_str() {
@@ -83,7 +109,7 @@ impl<'d> Request<'d> {
             );
         }
 
-        let initiator = match check_initiator(document, signed) {
+        let initiator = match authentication {
             Ok(()) => PrincipalId::parse(&intent.initiator).ok(),
             Err(message) => {
                 reasons.push(Reason::new(Code::Initiator, message));

@@ -2,12 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::amount::{Amount, grouped};
 use crate::base::cluster::ClusterFile;
 use crate::base::credential::CredentialKey;
 use crate::base::id::RuleId;
 use crate::base::record_id::RecordId;
+use crate::chains::types::Asset;
 use crate::rules::document::budget::Budget;
+use crate::rules::document::units::Units;
 use crate::rules::document::{Document, Rule};
+
+/// An amount is *tiny* if it is at most this fraction of a whole token, or of the amount that it
+/// replaces. Few tokens have fewer than three decimals.
+const TINY_DIVISOR: u64 = 1_000;
 
 /// The items to confirm before signing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +36,21 @@ pub struct Cautions {
     pub accepts_majority: bool,
     /// A sentence for each rule whose `zone_rule` is not that of the `zone` that signers read.
     pub zone_mismatches: Vec<String>,
+    /// The first new, tiny amount of each rule. A number without a unit is in base units, which its
+    /// author may not have meant.
+    pub tiny_amounts: Vec<TinyAmount>,
+}
+
+/// A limit or threshold that may have been written without its unit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TinyAmount {
+    /// The rule.
+    pub rule: RuleId,
+    /// The amount, such as `0.00000008 SOL`.
+    pub amount: String,
+    /// As many whole tokens as it has base units, such as `80 SOL`.
+    pub whole: String,
 }
 
 /// A key that its holder did not have before.
@@ -53,7 +75,34 @@ pub fn cautions(old: Option<&Document>, new: &Document, cluster: Option<&Cluster
         fresh_budgets: old.map(|old| fresh_budgets(old, new)).unwrap_or_default(),
         accepts_majority: new.accepts_majority() && !old.is_some_and(Document::accepts_majority),
         zone_mismatches: new.rules().iter().filter_map(zone_mismatch).collect(),
+        tiny_amounts: new.rules().iter().filter_map(|rule| tiny_amount(old, new, rule)).collect(),
     }
+}
+
+/// Returns the amounts of a rule's limits and of its threshold.
+fn amounts(rule: &Rule) -> impl Iterator<Item = (Asset, Amount)> {
+    let limits = rule.limits.iter().filter_map(|limit| limit.asset.zip(limit.max));
+    limits.chain(rule.matches.only_asset().zip(rule.matches.amount_over))
+}
+
+fn tiny_amount(old: Option<&Document>, new: &Document, rule: &Rule) -> Option<TinyAmount> {
+    let earlier = old.and_then(|old| old.rules().iter().find(|earlier| earlier.id == rule.id));
+    let before = BTreeSet::from_iter(earlier.into_iter().flat_map(amounts));
+    let after = BTreeSet::from_iter(amounts(rule));
+    let units = Units::of_wallets(new, rule.matches.wallets.as_ref());
+
+    after.difference(&before).find_map(|&(asset, amount)| {
+        let (symbol, decimals) = units.unit(asset).ok()?;
+        let token = Amount::parse(&format!("1{}", "0".repeat(decimals.into()))).ok()?;
+        let replaced = before.difference(&after).filter(|(other, _)| *other == asset);
+        let reference = replaced.map(|(_, amount)| *amount).min().unwrap_or(token).max(token);
+        let is_tiny = !amount.is_zero() && Some(amount) <= reference.scaled_floor(1, TINY_DIVISOR);
+        (is_tiny && decimals > 0).then(|| TinyAmount {
+            rule: rule.id.clone(),
+            amount: units.format(asset, amount),
+            whole: format!("{} {symbol}", grouped(amount, 0)),
+        })
+    })
 }
 
 fn zone_mismatch(rule: &Rule) -> Option<String> {

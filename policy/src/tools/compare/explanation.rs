@@ -268,8 +268,9 @@ fn wallets(entry: &Difference) -> String {
 fn recipients(to: &Destinations, entry: &Difference, key: &str) -> String {
     match to {
         Destinations::Any => "any address".to_owned(),
-        Destinations::List(list) => format!("address list {list}"),
-        Destinations::Addresses(_) | Destinations::Allowlist => values(entry, key).join(", "),
+        Destinations::Addresses(_) | Destinations::Allowlist | Destinations::List(_) => {
+            values(entry, key).join(", ")
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use core::fmt;
 
 use super::{Action, Difference, Direction, FieldChange};
+use crate::base::id::WalletId;
 use crate::rules::document::amount_format::AmountFormat;
 use crate::rules::document::words::Value;
 
@@ -195,6 +196,11 @@ impl fmt::Display for Difference {
         f.write_str(english(PARTS, self.part))?;
         if !self.name.is_empty() {
             write!(f, " {}", self.name)?;
+        }
+        if self.fields.iter().any(|field| field.key == "limits") && !self.wallets.is_empty() {
+            let noun = if self.wallets.len() == 1 { "wallet" } else { "wallets" };
+            let names = Vec::from_iter(self.wallets.iter().map(WalletId::as_str));
+            write!(f, " ({noun} {})", names.join(", "))?;
         }
         self.fields.iter().try_for_each(|field| {
             let [old, new] = &field.formats;

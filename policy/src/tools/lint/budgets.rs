@@ -7,14 +7,57 @@ use super::credentials::is_met_by_passkeys;
 use super::limits::{moved_assets, rules_applying_with};
 use super::{Advice, Level, unreachable_requirements};
 use crate::base::amount::Amount;
+use crate::base::id::{RuleId, WalletId};
 use crate::chains::types::{Asset, Chain, Kind};
 use crate::rules::document::budget::Budget;
 use crate::rules::document::prices::BudgetUnit;
 use crate::rules::document::{Document, Effect, Match, Requirement, Rule, Wallet};
 
-/// Returns the findings about a document's budgets.
+/// A finding about one budget.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BudgetFinding {
+    /// The budget.
+    pub budget: RuleId,
+    /// The finding as a value, for an interface with its own wording.
+    pub concern: Concern,
+    /// The finding in English, with remedies in the document's keys.
+    pub advice: Advice,
+}
+
+/// The subject of a [`BudgetFinding`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Concern {
+    /// No rule allows a payment that the budget covers.
+    CoversNothing,
+    /// A payment beyond the budget only waits.
+    NeedsNoApproval,
+    /// Too few approvers can approve a payment beyond the budget.
+    TooFewApprovers,
+    /// Passkeys alone can approve a payment beyond the budget.
+    PasskeysSuffice,
+    /// The payments of this rule always meet `above`, and so are never charged.
+    NeverCharged(RuleId),
+    /// The payments of this rule expire before the delay of `above` ends.
+    ExpiresFirst(RuleId),
+    /// The budget exempts what it cannot measure.
+    IgnoresOtherAssets,
+    /// This rule pays an exempt asset without approval or limit.
+    Unbounded(RuleId),
+    /// Payments of these assets, and messages of these opaque wallets, never fit.
+    Unmeasured(Vec<String>),
+    /// Token transfers from this wallet never fit, because they may pay rent.
+    UnmeasuredRent(WalletId),
+}
+
+/// Returns the advice about a document's budgets.
 #[must_use]
 pub fn lint_budgets(document: &Document) -> Vec<Advice> {
+    budget_findings(document).into_iter().map(|finding| finding.advice).collect()
+}
+
+/// Returns the findings about a document's budgets.
+#[must_use]
+pub fn budget_findings(document: &Document) -> Vec<BudgetFinding> {
     let mut found = Vec::new();
     for budget in document.budgets() {
         let mut own = Vec::new();
@@ -22,7 +65,7 @@ pub fn lint_budgets(document: &Document) -> Vec<Advice> {
             let message = "no rule allows a payment that it covers".to_owned();
             let remedy =
                 "a budget allows nothing by itself; add an allow rule, or correct its match";
-            own.push(Advice::new(Level::Warning, message, &[remedy]));
+            own.push((Concern::CoversNothing, Advice::new(Level::Warning, message, &[remedy])));
         }
         if let Some(above) = &budget.above {
             own.extend(check_approvers(document, budget, above));
@@ -37,10 +80,10 @@ pub fn lint_budgets(document: &Document) -> Vec<Advice> {
             }
         }
 
-        found.extend(own.into_iter().map(|advice| Advice {
-            message: format!("budget {}: {}", budget.id, advice.message),
-            ..advice
-        }));
+        for (concern, mut advice) in own {
+            advice.message = format!("budget {}: {}", budget.id, advice.message);
+            found.push(BudgetFinding { budget: budget.id.clone(), concern, advice });
+        }
     }
     found
 }
@@ -104,14 +147,14 @@ fn wallets_of<'d>(document: &'d Document, budget: &Budget) -> Vec<&'d Wallet> {
 }
 
 /// Warns if `above` can never be met, or can be met without anybody seeing the payment.
-fn check_approvers(document: &Document, budget: &Budget, above: &Rule) -> Vec<Advice> {
+fn check_approvers(document: &Document, budget: &Budget, above: &Rule) -> Vec<(Concern, Advice)> {
     if budget.is_lifted_by_waiting() {
         let message = "a payment beyond it only waits, and nobody has to approve it".to_owned();
         let details = [
             "a hostile coordinator can hide the waiting payment, and withhold its rejection",
             "keep the hard cap or the limits over it as low as you can afford to lose",
         ];
-        return vec![Advice::new(Level::Note, message, &details)];
+        return vec![(Concern::NeedsNoApproval, Advice::new(Level::Note, message, &details))];
     }
 
     // An approver who has no allow rule never initiates a payment.
@@ -125,7 +168,8 @@ fn check_approvers(document: &Document, budget: &Budget, above: &Rule) -> Vec<Ad
     let unreachable = unreachable_requirements(document, above, initiators.as_ref()).into_iter();
     let mut found = Vec::from_iter(unreachable.map(|problem| {
         let remedy = "add an approver to the group, or name another group with `or`";
-        Advice::new(Level::Warning, format!("beyond it, {problem}"), &[remedy])
+        let message = format!("beyond it, {problem}");
+        (Concern::TooFewApprovers, Advice::new(Level::Warning, message, &[remedy]))
     }));
 
     let by_passkeys = |asked: &Requirement| is_met_by_passkeys(document, asked);
@@ -138,13 +182,13 @@ fn check_approvers(document: &Document, budget: &Budget, above: &Rule) -> Vec<Ad
             "a passkey has no screen, so whoever controls the console chooses what it signs",
             "set passkeys = false in the [[group]] table of a group in that quorum",
         ];
-        found.push(Advice::new(Level::Warning, message, &details));
+        found.push((Concern::PasskeysSuffice, Advice::new(Level::Warning, message, &details)));
     }
     found
 }
 
 /// Warns of the rules whose payments are never charged, or expire before `above` is met.
-fn check_rules(document: &Document, budget: &Budget, above: &Rule) -> Vec<Advice> {
+fn check_rules(document: &Document, budget: &Budget, above: &Rule) -> Vec<(Concern, Advice)> {
     let mut found = Vec::new();
     for rule in rules_under(document, budget) {
         if above.require.is_empty() && rule.delay >= above.delay {
@@ -152,14 +196,16 @@ fn check_rules(document: &Document, budget: &Budget, above: &Rule) -> Vec<Advice
                 "the delay of rule {} already meets `above`, so its payments are never counted",
                 rule.id
             );
-            found.push(Advice::new(Level::Warning, message, &["lengthen the delay in `above`"]));
+            let advice = Advice::new(Level::Warning, message, &["lengthen the delay in `above`"]);
+            found.push((Concern::NeverCharged(rule.id.clone()), advice));
         } else if !above.require.is_empty() && always_meets(rule, above) {
             let message = format!(
                 "the approvals of rule {} already meet `above`, so its payments are never counted",
                 rule.id
             );
             let remedy = "ask for more approvals or another group in `above`, or remove `above` for a hard cap";
-            found.push(Advice::new(Level::Warning, message, &[remedy]));
+            let advice = Advice::new(Level::Warning, message, &[remedy]);
+            found.push((Concern::NeverCharged(rule.id.clone()), advice));
         }
         if let Some(expires) = rule.expires.filter(|expires| *expires <= above.delay) {
             let message = format!(
@@ -168,7 +214,8 @@ fn check_rules(document: &Document, budget: &Budget, above: &Rule) -> Vec<Advice
                 expires.in_words(),
                 above.delay.in_words()
             );
-            found.push(Advice::new(Level::Warning, message, &["raise the rule's `expires`"]));
+            let advice = Advice::new(Level::Warning, message, &["raise the rule's `expires`"]);
+            found.push((Concern::ExpiresFirst(rule.id.clone()), advice));
         }
     }
     found
@@ -187,7 +234,11 @@ fn always_meets(rule: &Rule, above: &Rule) -> bool {
 }
 
 /// Names the assets of a budget's wallets that it cannot measure.
-fn check_assets(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Option<Advice> {
+fn check_assets(
+    document: &Document,
+    budget: &Budget,
+    unit: &BudgetUnit,
+) -> Option<(Concern, Advice)> {
     let wallets = wallets_of(document, budget);
     let decoded = wallets.iter().filter(|wallet| wallet.chain.decodes_effects());
 
@@ -202,17 +253,16 @@ fn check_assets(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Opti
     }
 
     let opaque = wallets.iter().filter(|wallet| !wallet.chain.decodes_effects());
+    let opaque_ids = opaque.clone().map(|wallet| wallet.id.to_string());
+    let concern = Concern::Unmeasured(unmeasured.iter().cloned().chain(opaque_ids).collect());
     let opaque = opaque.map(|wallet| format!("messages of wallet {}", wallet.id));
     let mut names = Vec::from_iter(unmeasured.into_iter().chain(opaque));
 
     if budget.ignores_other_assets {
         names.push("unnamed tokens and calls of unknown effect".to_owned());
         let message = format!("it does not count {}", names.join(", "));
-        return Some(Advice::new(
-            Level::Note,
-            message,
-            &["only rules and other budgets bound them"],
-        ));
+        let details = ["only rules and other budgets bound them"];
+        return Some((Concern::IgnoresOtherAssets, Advice::new(Level::Note, message, &details)));
     }
     if names.is_empty() || lets_nothing_fit(budget) {
         return None;
@@ -232,11 +282,11 @@ fn check_assets(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Opti
         BudgetUnit::Currency(_) => "add the assets to [prices], or narrow the budget's wallets",
     };
     let message = format!("it cannot measure {}, so such payments {outcome}", names.join(", "));
-    Some(Advice::new(level, message, &[remedy]))
+    Some((concern, Advice::new(level, message, &[remedy])))
 }
 
 /// Warns of the assets that a budget ignores, and that a rule pays without approval or limit.
-fn check_ignored(document: &Document, budget: &Budget, rule: &Rule) -> Option<Advice> {
+fn check_ignored(document: &Document, budget: &Budget, rule: &Rule) -> Option<(Concern, Advice)> {
     // Only the requests that both cover matter.
     let mut rule = rule.clone();
     rule.matches.wallets = intersection(budget.wallets.as_ref(), rule.matches.wallets.as_ref());
@@ -280,11 +330,15 @@ fn check_ignored(document: &Document, budget: &Budget, rule: &Rule) -> Option<Ad
         names.join(", ")
     );
     let remedy = "restrict the rule's match.asset to the budget's asset, or remove `other_assets`";
-    Some(Advice::new(Level::Warning, message, &[remedy]))
+    Some((Concern::Unbounded(rule.id.clone()), Advice::new(Level::Warning, message, &[remedy])))
 }
 
 /// Warns if a budget cannot measure the rent that a token transfer on Solana may pay.
-fn check_rent(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Option<Advice> {
+fn check_rent(
+    document: &Document,
+    budget: &Budget,
+    unit: &BudgetUnit,
+) -> Option<(Concern, Advice)> {
     let is_measured = |chain: Chain| {
         let coin = document.denomination(chain, Asset::Native);
         coin.is_some_and(|coin| coin.rate(unit).is_some())
@@ -306,7 +360,7 @@ fn check_rent(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Option
         );
         let remedy =
             "`count` bounds the number of such payments; a budget in a currency counts rent";
-        return Some(Advice::new(Level::Note, message, &[remedy]));
+        return Some((Concern::IgnoresOtherAssets, Advice::new(Level::Note, message, &[remedy])));
     }
 
     let message = format!(
@@ -319,5 +373,6 @@ fn check_rent(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Option
         }
         BudgetUnit::Currency(_) => "add SOL to [prices]",
     };
-    Some(Advice::new(Level::Warning, message, &[remedy]))
+    let concern = Concern::UnmeasuredRent(wallet.id.clone());
+    Some((concern, Advice::new(Level::Warning, message, &[remedy])))
 }

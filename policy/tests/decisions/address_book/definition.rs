@@ -78,9 +78,7 @@ fn changes_to_a_list_are_classified() {
     let differences = compare(&parse(&two_lists), &moved).differences;
     assert_eq!(
         Vec::from_iter(differences.iter().map(|it| format!("{}: {it}", it.direction.as_str()))),
-        [
-            "loosens: rule vendors, recipients: was { list = \"vendors\" }; now { list = \"second\" }"
-        ]
+        ["loosens: rule vendors, recipients: was address list vendors; now address list second"]
     );
 }
 

@@ -15,7 +15,7 @@ use crate::base::text::composed;
 use crate::chains::types::Chain;
 use crate::governance::records::{RecordError, RecordSet};
 use crate::rules::document::Document;
-use crate::rules::document::address_book::entry::AddressListEntry;
+use crate::rules::document::address_book::entry::{AddressListEntry, Recipient};
 use crate::rules::document::address_book::index::{AcceptedAddition, FoundEntry};
 use crate::rules::document::address_book::record::{Addition, Header};
 use crate::rules::document::address_list::{AddressList, ListId};
@@ -269,5 +269,29 @@ impl RecordSet {
         let live = index.entries().filter(|found| index.is_live(*found));
         let live = live.map(|found| (found.entry.recipient.address, found.entry.label.as_str()));
         warnings(new, allow_list.map(|entry| (entry.to, entry.label.as_str())).chain(live))
+    }
+
+    /// Returns a removal of an entry's recipient that a proposed addition does not override. Signing
+    /// the addition would then not make the entry payable.
+    #[must_use]
+    pub fn removal_against(
+        &self,
+        addition: &Addition,
+        entry: &AddressListEntry,
+    ) -> Option<RecordId> {
+        let removals = self.address_index().removals_of(&addition.header.list, &entry.recipient);
+        removals.iter().find(|id| !addition.restores.contains(id)).copied()
+    }
+
+    /// Returns the lists in which a recipient is active or waiting.
+    #[must_use]
+    pub fn lists_with(&self, recipient: &Recipient, now: &Moment) -> Vec<ListId> {
+        let Some(policy) = self.in_force(now) else { return Vec::new() };
+        let has_recipient = |list: &&AddressList| {
+            let mut entries = self.address_index().live_of(&list.id, recipient);
+            entries.any(|found| self.state_of(found, list, now).0 != EntryState::Inactive)
+        };
+        let lists = policy.document().address_lists().values();
+        lists.filter(has_recipient).map(|list| list.id.clone()).collect()
     }
 }

@@ -62,7 +62,7 @@ impl AmountFormat {
 
 impl Match {
     /// The asset, if the match names exactly one.
-    pub(super) fn only_asset(&self) -> Option<Asset> {
+    pub(crate) fn only_asset(&self) -> Option<Asset> {
         only(self.assets.as_ref())
     }
 }

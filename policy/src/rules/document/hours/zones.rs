@@ -1,8 +1,10 @@
 //! The time zone database and the queries about hours that no node needs.
 
+use std::collections::BTreeSet;
+
 use jiff::civil::date;
 
-use super::{DAY_MS, HOUR_MS, Hours, LAST_DAY_OF_MONTH};
+use super::{DAY_MS, HOUR_MS, Hours, LAST_DAY_OF_MONTH, format_time};
 use crate::base::text::shown;
 use crate::base::text::suggestion::suggest;
 use crate::rules::document::Document;
@@ -45,6 +47,24 @@ pub fn next_closing(document: &Document, ms: u64) -> Option<u64> {
 }
 
 impl Hours {
+    /// The weekdays, from 1 for Monday.
+    #[must_use]
+    pub const fn days(&self) -> &BTreeSet<usize> {
+        &self.days
+    }
+
+    /// The days of the month; `None` for all of them.
+    #[must_use]
+    pub fn days_of_month(&self) -> Option<&BTreeSet<usize>> {
+        (self.days_of_month.len() < LAST_DAY_OF_MONTH).then_some(&self.days_of_month)
+    }
+
+    /// The local times of the opening and of the closing, such as `09:00`.
+    #[must_use]
+    pub fn times(&self) -> [String; 2] {
+        [self.from_ms, self.until_ms].map(format_time)
+    }
+
     /// Says how `zone_rule` differs from the built-in database's rule for `zone`, if it does.
     #[must_use]
     pub fn zone_mismatch(&self) -> Option<String> {

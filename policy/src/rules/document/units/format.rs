@@ -54,7 +54,9 @@ pub fn format_amount(document: &Document, chain: Chain, asset: Asset, amount: Am
     in_unit(network_unit(document, chain, asset), asset, amount)
 }
 
-pub(crate) fn in_unit(unit: Option<(&str, u8)>, asset: Asset, amount: Amount) -> String {
+/// Like [`format_amount`], given the asset's name and decimals instead of the policy.
+#[must_use]
+pub fn in_unit(unit: Option<(&str, u8)>, asset: Asset, amount: Amount) -> String {
     match unit {
         Some((name, decimals)) => format!("{} {name}", grouped(amount, decimals)),
         None => format!("{} base units of {asset}", grouped(amount, 0)),
