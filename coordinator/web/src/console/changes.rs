@@ -1,17 +1,20 @@
-//! Describes a policy and its proposed changes, in the reader's language and in whole coins.
+//! Describes a policy's proposed changes in the reader's language.
+
+mod reasons;
+mod wording;
 
 use quorate_coordinator_engine::clock;
 use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Chain},
-    compare::{Action, Cautions, Difference, Direction, Value, cautions, compare},
-    document::{Document, Limit, units::format::format_amount},
+    compare::{Action, Cautions, Difference, Direction, cautions, compare},
+    document::{Document, budget::Budget},
     governance::Change,
     time::format_utc,
 };
 
+use self::reasons::Reason;
+pub(super) use self::wording::Wording;
 use super::{
-    display::{self, Fact, Mark, Tone, only},
+    display::{self, Fact, Mark, Tone},
     text::Text,
     visit::Visit,
 };
@@ -23,13 +26,15 @@ pub(super) struct Changes {
     /// The claimed owner and the check code of each new key.
     pub(super) codes: Vec<Fact>,
     pub(super) warnings: Vec<String>,
-    /// The reasons why it is a loosening, in English.
-    pub(super) reasons: Vec<String>,
+    pub(super) reasons: Vec<Reason>,
 }
 
 pub(super) struct Entry {
     pub(super) title: String,
     pub(super) direction: Mark,
+    /// An everyday change in words.
+    pub(super) sentence: Option<String>,
+    /// Whatever the sentence does not say.
     pub(super) fields: Vec<Field>,
 }
 
@@ -44,16 +49,23 @@ pub(super) struct Field {
 impl Changes {
     /// Compares a document with the policy in force.
     pub(super) fn new(visit: &Visit, new: &Document) -> Self {
+        Self::between(visit, visit.document(), new)
+    }
+
+    /// Compares a document with an earlier version.
+    pub(super) fn between(visit: &Visit, old: &Document, new: &Document) -> Self {
         let t = visit.guest.t;
-        let old = visit.document();
         let comparison = compare(old, new);
         let loosens = comparison.change == Change::Loosen;
         let cautions = cautions(Some(old), new, Some(visit.api().cluster_file()));
-        let list = comparison.differences.iter().map(|difference| entry(t, old, new, difference));
+        let shown = comparison.differences.iter().filter(|difference| !is_implied(new, difference));
+        let list = shown.map(|difference| entry(t, old, new, difference));
         let codes = cautions.new_keys.iter().map(|key| Fact::new(&key.name, &key.check_code));
         Self {
             verdict: if loosens {
                 Tone::Wait.says(t.say("change.loosens"))
+            } else if !cautions.tiny_amounts.is_empty() {
+                Tone::Wait.says(t.say("change.tightens_sharply"))
             } else {
                 Tone::Good.says(t.say("change.tightens"))
             },
@@ -61,7 +73,7 @@ impl Changes {
             list: list.collect(),
             codes: codes.collect(),
             warnings: warnings(visit, new, &cautions),
-            reasons: comparison.reasons,
+            reasons: comparison.reasons.into_iter().map(|text| Reason::new(t, text)).collect(),
         }
     }
 }
@@ -71,6 +83,9 @@ fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
     let t = visit.guest.t;
     let suspensions = visit.calls.suspended();
     let mut warnings = Vec::new();
+    for tiny in &cautions.tiny_amounts {
+        warnings.push(t.fill("change.tiny", &[&tiny.rule, &tiny.amount, &tiny.whole]));
+    }
     for record in &cautions.reinstated {
         let known = suspensions.iter().find(|known| known.record.as_ref() == record.as_bytes());
         warnings.push(match known {
@@ -87,11 +102,23 @@ fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
         warnings.push(t.say("change.majority").to_owned());
     }
     warnings.extend(cautions.fresh_budgets.iter().map(|id| t.one("change.fresh_budget", id)));
-    warnings.extend(cautions.zone_mismatches.iter().cloned());
+    for rule in new.rules() {
+        if let Some(hours) = &rule.hours
+            && hours.zone_mismatch().is_some()
+        {
+            warnings.push(t.fill("change.zone_mismatch", &[&rule.id, &hours.zone()]));
+        }
+    }
     if new.not_before_ms() > clock::now_ms() {
         warnings.push(t.one("change.not_before", format_utc(new.not_before_ms())));
     }
     warnings
+}
+
+/// Returns whether a difference is a credential that goes with its removed person.
+fn is_implied(new: &Document, difference: &Difference) -> bool {
+    let person = difference.name.split('/').next();
+    difference.part == "credential" && new.people().keys().all(|id| Some(id.as_str()) != person)
 }
 
 fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> Entry {
@@ -123,129 +150,118 @@ fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> En
         Direction::Neutral => Tone::Calm,
         Direction::Tightens => Tone::Good,
     };
-    let title = match difference.action {
+    let document = if difference.action == Action::Removed { old } else { new };
+    let mut entry = Entry {
+        title: title(t, difference),
+        direction: tone.says(t.name("direction", difference.direction.as_str())),
+        sentence: None,
+        fields: fields.collect(),
+    };
+
+    let mut budgets = document.budgets().iter();
+    let budget = budgets.find(|budget| budget.id().as_str() == difference.name);
+    if let Some(sentence) = value_sentence(t, difference, budget, [&old_wording, &new_wording]) {
+        entry.sentence = Some(sentence);
+        entry.fields.clear();
+    } else if difference.part == "token" {
+        name_token(t, document, difference, &mut entry);
+    } else {
+        entry.sentence = entry_sentence(t, difference, budget);
+    }
+    entry
+}
+
+fn title(t: Text, difference: &Difference) -> String {
+    let Difference { part, name, action, wallets, .. } = difference;
+    match (*part, action, wallets.as_slice()) {
+        ("rule", Action::Changed, []) => t.one("change.rule_of_all", name),
+        (_, _, [wallet]) => t.fill("change.rule_of_wallet", &[name, wallet]),
+        (_, _, [_, ..]) => t.fill("change.rule_of_wallets", &[name, &t.list(wallets)]),
+        _ => t.fill(title_key(*action), &[&t.name("part", part), name]),
+    }
+}
+
+const fn title_key(action: Action) -> &'static str {
+    match action {
         Action::Added => "change.added",
         Action::Changed => "change.changed",
         Action::Removed => "change.removed",
+    }
+}
+
+/// Describes a difference in a single value, if its key has a subject for a sentence.
+fn value_sentence(
+    t: Text,
+    difference: &Difference,
+    budget: Option<&Budget>,
+    [old, new]: [&Wording<'_>; 2],
+) -> Option<String> {
+    let [field] = difference.fields.as_slice() else { return None };
+    let subject = t.name("subject", field.key);
+    if subject == field.key || difference.action != Action::Changed {
+        return None;
+    }
+    let window = budget.and_then(Budget::window).map(|window| display::period(t, window));
+    let subject = match (field.key, window) {
+        ("max" | "count", Some(window)) => t.fill("change.subject_in", &[&subject, &window]),
+        _ => subject.to_owned(),
     };
 
-    Entry {
-        title: t.fill(title, &[&t.name("part", difference.part), &difference.name]),
-        direction: tone.says(t.name("direction", difference.direction.as_str())),
-        fields: fields.collect(),
+    let removed = field.removed();
+    let added = field.added();
+    let before = old.values(field.key, &removed);
+    let after = new.values(field.key, &added);
+    match (removed.len(), added.len()) {
+        (1, 1) => Some(t.fill("change.from_to", &[&subject, &before, &after])),
+        (0, 1) => Some(t.fill("change.value_added", &[&subject, &after])),
+        (1, 0) => Some(t.fill("change.value_removed", &[&subject, &before])),
+        _ => None,
     }
 }
 
-/// Formats the values of one entry of a document.
-pub(super) struct Wording<'d> {
-    t: Text,
-    /// The source of asset names and decimals, so that a proposal cannot make its own amounts look
-    /// small.
-    in_force: &'d Document,
-    /// The entry's chain and the asset of its amounts, each only if it is unique.
-    chain: Option<Chain>,
-    asset: Option<Asset>,
+/// Describes a person or a budget that is added or removed, or a new price.
+fn entry_sentence(t: Text, difference: &Difference, budget: Option<&Budget>) -> Option<String> {
+    match (difference.part, difference.action, budget) {
+        ("person", Action::Added, _) => Some(t.one("change.person_added", &difference.name)),
+        ("person", Action::Removed, _) => Some(t.one("change.person_removed", &difference.name)),
+        ("price", Action::Added, _) => {
+            let price = difference.fields.first()?.after.first()?;
+            Some(t.fill("change.price_added", &[&difference.name, price]))
+        }
+        ("budget", Action::Added, Some(budget)) => {
+            Some(t.one("change.budget_added", bounds(t, budget)))
+        }
+        ("budget", Action::Removed, Some(budget)) => {
+            Some(t.one("change.budget_removed", bounds(t, budget)))
+        }
+        _ => None,
+    }
 }
 
-impl<'d> Wording<'d> {
-    pub(super) fn new(
-        t: Text,
-        in_force: &'d Document,
-        document: &Document,
-        entry: &Difference,
-    ) -> Self {
-        let mut wallets = document.wallets().values();
-        let rule = document.rules().iter().find(|rule| rule.id.as_str() == entry.name);
-        let mut wording = Self { t, in_force, chain: None, asset: None };
-        if entry.part == "wallet" {
-            let wallet = wallets.find(|wallet| wallet.id.as_str() == entry.name);
-            wording.chain = wallet.map(|wallet| wallet.chain);
-            wording.asset = Some(Asset::Native);
-        } else if entry.part == "rule"
-            && let Some(rule) = rule
-        {
-            let named = rule.matches.wallets.as_ref();
-            let matched = wallets.filter(|wallet| named.is_none_or(|ids| ids.contains(&wallet.id)));
-            wording.chain = only(matched.map(|wallet| wallet.chain));
-            wording.asset = only(rule.matches.assets.iter().flatten().copied());
-        }
-        wording
+fn bounds(t: Text, budget: &Budget) -> String {
+    let each = budget.each().map(|each| t.one("value.per_request", budget.format(each)));
+    let max = budget.max().map(|max| budget.format(max));
+    let count = budget.count().map(|count| t.count("value.payments", count));
+    let window = budget.window().map(|window| display::period(t, window)).unwrap_or_default();
+    let totals = max.into_iter().chain(count).map(|total| t.fill("value.in", &[&total, &window]));
+    t.list(each.into_iter().chain(totals))
+}
+
+/// Names a token by its symbol and network, and moves its address from the title to a field.
+fn name_token(t: Text, document: &Document, difference: &Difference, entry: &mut Entry) {
+    let mut tokens = document.assets().iter();
+    let token =
+        tokens.find(|token| difference.name == format!("{} ({})", token.asset, token.chain));
+    let Some(token) = token else { return };
+
+    let name = t.fill("value.on_network", &[&token.name, &display::network(token.chain)]);
+    entry.title = t.fill(title_key(difference.action), &[&t.name("part", "token"), &name]);
+    if difference.action == Action::Added {
+        entry.sentence = Some(t.fill("change.token_added", &[&token.name, &token.decimals]));
+        entry.fields.clear();
     }
-
-    /// Formats values, one per line.
-    pub(super) fn values(&self, key: &str, values: &[Value]) -> String {
-        if values.is_empty() {
-            return self.t.say("value.none").to_owned();
-        }
-        Vec::from_iter(values.iter().map(|value| self.value(key, value))).join("\n")
-    }
-
-    fn value(&self, key: &str, value: &Value) -> String {
-        let t = self.t;
-        match (value, key) {
-            (Value::Allowlist, _) => t.say("wallets.allowed").to_owned(),
-            (Value::Amount(amount), _) => self.amount(self.asset, *amount),
-            (Value::Any, _) => t.say("value.any").to_owned(),
-            (Value::AfterApprovals(period), _) => {
-                t.one("value.after_approvals", display::period(t, *period))
-            }
-            (Value::Either(first, other), _) => {
-                let [first, other] = [first, other].map(|asked| display::requirement(t, asked));
-                t.fill("value.either", &[&first, &other])
-            }
-            (Value::HardCap, _) => t.say("value.hard_cap").to_owned(),
-            (Value::WithoutApproval(period), _) => {
-                t.one("value.without_approval", display::period(t, *period))
-            }
-            (Value::Flag(true), _) => t.say("value.yes").to_owned(),
-            (Value::Flag(false), _) => t.say("value.no").to_owned(),
-            (Value::Limit(limit), _) => self.limit(limit),
-            (Value::Period(period), _) => display::period(t, *period),
-            (Value::Quorum(asked), _) => display::requirement(t, asked),
-            (Value::Text(word), "effect") => t.name("effect", word).to_owned(),
-            (Value::Text(word), "per" | "delay_from") => t.name("keyword", word).to_owned(),
-            (Value::Text(word), "kinds" | "match.kind") => t.name("kind", word).to_owned(),
-            (Value::Text(word), "match.asset") => {
-                Asset::parse(word).map_or_else(|_| word.clone(), |asset| self.asset(asset))
-            }
-            _ => value.to_string(),
-        }
-    }
-
-    fn asset(&self, asset: Asset) -> String {
-        match (self.chain, asset) {
-            (Some(chain), _) => display::asset(self.in_force, chain, asset),
-            (None, Asset::Native) => self.t.say("value.coin").to_owned(),
-            (None, _) => asset.to_string(),
-        }
-    }
-
-    fn amount(&self, asset: Option<Asset>, amount: Amount) -> String {
-        match (self.chain, asset) {
-            (Some(chain), Some(asset)) => format_amount(self.in_force, chain, asset, amount),
-            (None, Some(asset)) => {
-                self.t.fill("value.of", &[&self.amount(None, amount), &self.asset(asset)])
-            }
-            (_, None) => self.t.one("value.base_units", amount),
-        }
-    }
-
-    fn limit(&self, limit: &Limit) -> String {
-        let t = self.t;
-        let mut bounds = Vec::from_iter(limit.max.map(|max| self.amount(limit.asset, max)));
-        if let Some(count) = limit.count {
-            let payments = t.count("value.payments", count);
-            bounds.push(match limit.asset {
-                Some(asset) => t.fill("value.of", &[&payments, &self.asset(asset)]),
-                None => payments,
-            });
-        }
-
-        let most = t.list(bounds);
-        let scope = t.name("scope", limit.scope.as_str());
-        match limit.window {
-            Some(window) => t.fill("value.limit_in", &[&most, &scope, &display::period(t, window)]),
-            None => t.fill("value.limit", &[&most, &scope]),
-        }
+    if let Some((_, address)) = token.asset.to_string().split_once(':') {
+        let value = address.to_owned();
+        entry.fields.push(Field { name: t.name("key", "to"), is_key: true, before: None, value });
     }
 }

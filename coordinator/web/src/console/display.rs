@@ -183,6 +183,12 @@ pub(super) fn asset(document: &Document, chain: Chain, asset: Asset) -> String {
         .map_or_else(|| asset.to_string(), |(name, _)| name.to_owned())
 }
 
+/// Like [`format_amount`], but writes one unnamed coin in the singular. The result is only for reading.
+pub(super) fn amount(document: &Document, chain: Chain, asset: Asset, amount: Amount) -> String {
+    let text = format_amount(document, chain, asset, amount);
+    if text == "1 coins" { "1 coin".to_owned() } else { text }
+}
+
 /// Returns whether a chain's requests have no verified amount or recipient.
 pub(super) fn is_opaque(chain: Chain) -> bool {
     !implementation(chain.family()).decodes_effects()
@@ -248,7 +254,7 @@ pub(super) fn totals<'p>(
         networks_by_symbol.entry(asset(document, chain, paid)).or_default().push(chain);
     }
     let format = |((chain, paid), sum)| {
-        let amount = format_amount(document, chain, paid, sum);
+        let amount = amount(document, chain, paid, sum);
         match networks_by_symbol.get(&asset(document, chain, paid)).map(Vec::len) {
             Some(1) => amount,
             _ => format!("{amount} ({})", network(chain)),
@@ -298,7 +304,7 @@ impl Summary {
         }
 
         let amounts = sums.into_iter().map(|((kind, asset), sum)| {
-            let amount = format_amount(document, chain, asset, sum);
+            let amount = amount(document, chain, asset, sum);
             let what = t.name("kind", kind.as_str());
             if is_payment(kind) {
                 amount

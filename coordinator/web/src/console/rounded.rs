@@ -6,9 +6,11 @@
 use quorate_policy::{
     chain::{Asset, Chain},
     digits::group_digits,
-    document::{Document, units::format::format_amount},
+    document::Document,
 };
 use quorate_proto::books::SignedAmount;
+
+use super::display;
 
 /// The decimals that are kept from 1, and the significant digits that are kept below it.
 const DIGITS: usize = 4;
@@ -36,7 +38,7 @@ impl Rounded {
         amount: SignedAmount,
     ) -> Self {
         let sign = if amount.is_negative() { "−" } else { "" };
-        Self::with_sign(sign, &format_amount(document, chain, asset, amount.magnitude()))
+        Self::with_sign(sign, &display::amount(document, chain, asset, amount.magnitude()))
     }
 
     /// Formats a gain or a loss.
@@ -48,7 +50,7 @@ impl Rounded {
         if !amount.is_positive() {
             return Self::balance(document, (chain, asset), amount);
         }
-        Self::with_sign("+", &format_amount(document, chain, asset, amount.magnitude()))
+        Self::with_sign("+", &display::amount(document, chain, asset, amount.magnitude()))
     }
 
     pub(super) fn into_exact(self) -> String {

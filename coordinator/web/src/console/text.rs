@@ -94,6 +94,13 @@ impl Text {
         self.find(&format!("{table}.{word}")).unwrap_or(word)
     }
 
+    /// Iterates over the keys and strings of a table.
+    pub(super) fn table(self, table: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let prefix = format!("{table}.");
+        let rest = ALL.get(self.0).map(|all| all.range(prefix.clone()..)).into_iter().flatten();
+        rest.map_while(move |(key, text)| Some((key.strip_prefix(&prefix)?, text.as_str())))
+    }
+
     /// Fills in the placeholders `{0}`, `{1}` and so on. Braces in the values are not interpreted.
     pub(super) fn fill(self, key: &str, values: &[&dyn Display]) -> String {
         let pieces = self.find(key).unwrap_or(key).split('{').map(|piece| {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use quorate_client::restrictions::Listed;
 use quorate_policy::{
     cluster::ClusterFile,
-    compare::{NewKey, cautions, first_governors::governor_mismatches},
+    compare::{NewKey, TinyAmount, cautions, first_governors::governor_mismatches},
     document::{Document, change_bound::max_change_index_of},
     governance::{check_budget_ids, check_current_schema, check_tightening},
     id::{CredentialId, PrincipalId},
@@ -46,6 +46,7 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
         all.extend(check_senders_kept(old, new).err().map(|error| error.to_string()));
     }
     all.extend(large_change_bounds(old, new));
+    all.extend(cautions.tiny_amounts.iter().map(tiny_amount));
     all.append(&mut cautions.zone_mismatches);
     for id in &cautions.fresh_budgets {
         all.push(format!("budget {id} starts at zero: earlier payments do not count against it"));
@@ -180,6 +181,12 @@ fn absent_nodes(info: Option<ClusterInfo>) -> Option<String> {
     Some(format!(
         "{problem}; start every node before anyone signs the first policy, or it has no quota under a rolling limit for a whole window"
     ))
+}
+
+fn tiny_amount(TinyAmount { rule, amount, whole, .. }: &TinyAmount) -> String {
+    format!(
+        "rule {rule} gets the very small amount {amount}; if {whole} was meant, write it with its unit"
+    )
 }
 
 fn new_key(key: &NewKey) -> String {
