@@ -51,7 +51,7 @@ window = "24h"
 above = { require = [{ group = "treasury", min = 1 }] }
 `;
 
-test("sending", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t) => {
+test("sending", { timeout: 450_000, skip: !process.env.QUORATE_ANVIL }, async (t) => {
   const cluster = new Cluster();
   t.after(() => cluster.stop());
   const [waiting, browser] = await Promise.all([cluster.start("--chain"), launch()]);
@@ -103,7 +103,7 @@ test("sending", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
   /** @param {string} name @param {string} symbol @param {Record<string, string>} fields */
   const inspectReview = (name, symbol, fields) => inspect(name, () => review(symbol, fields).then(() => page.locator("dialog[open]").waitFor()));
 
-  await t.test("a sender is warned of a lookalike and the zero address, in the form and in the CLI", async () => {
+  await t.test("a sender is warned of a lookalike and the zero address", async () => {
     const burnt = await milliether(ZERO);
     await review("ETH", { amount: "0.9", recipient: ZERO });
     await alice.sees("Funds sent there are lost for good");
@@ -122,12 +122,22 @@ test("sending", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
     assert.deepEqual([await milliether(SUPPLIER), await milliether(LOOKALIKE), await milliether(ZERO)], [900n, 0n, burnt]);
   });
 
+  await t.test("at a terminal, `transfer send` pays a lookalike only after `send` is typed", async () => {
+    const command = `${QUORATE} transfer send --cluster c/cluster.toml --wallet eth-hot --to ${LOOKALIKE} --until included --amount '0.001 ETH' ${ALICE}`;
+    /** @param {string} input */
+    const answer = (input) => spawnSync("script", ["-qec", command, "/dev/null"], { cwd: cluster.dir, encoding: "utf8", input, timeout: 60_000 }).stdout;
+    assert.match(answer("\n"), /resembles a listed address[^]*this command sent nothing/);
+    assert.equal(await milliether(LOOKALIKE), 0n);
+    answer("send\n");
+    assert.equal(await milliether(LOOKALIKE), 1n);
+  });
+
   await t.test("without a terminal, `transfer send` prints the warning and still pays", async () => {
     const words = `transfer send --cluster c/cluster.toml --wallet eth-hot --to ${LOOKALIKE} --until included --json ${ALICE}`.split(" ");
     const { stdout, stderr } = spawnSync(QUORATE, [...words, "--amount=0.002 ETH"], { cwd: cluster.dir, encoding: "utf8" });
     assert.match(stderr, /Warning: the recipient resembles a listed address/);
     assert.equal(JSON.parse(stdout).recipient_warnings[0].resembles.address, SUPPLIER);
-    assert.equal(await milliether(LOOKALIKE), 2n);
+    assert.equal(await milliether(LOOKALIKE), 3n);
   });
 
   await t.test("Review stops what would be refused, and the reference stays free", async () => {
@@ -164,7 +174,7 @@ test("sending", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
     assert.equal(page.url().slice(-64), transfer_id);
 
     await inspectReview("send-reused", "USDC", payment);
-    await isStopped("Nothing new was paid");
+    await isStopped("Nothing new is paid");
     await review("USDC", { ...payment, amount: "7" });
     await isStopped("Check that transfer first");
     await inspect("send-existing", () => page.goto("/console/transfer?reference=INV-2"));

@@ -74,7 +74,7 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     const form = alice.page.url();
     await fillIn("26");
     await alice.press("Review");
-    await alice.sees("Nothing new was paid");
+    await alice.sees("Nothing new is paid");
     await alice.open("25 USDC");
     await reaches(alice, "Paid");
     for (const text of ["Reported by relayer-1", "Fee paid", "required no approval"]) await alice.sees(text);
