@@ -16,7 +16,7 @@ use quorate_proto::v1::{Failure, FailureCode};
 
 use super::{
     Requests,
-    transfers::{announce::needs_first_seen_times, hold_back},
+    transfers::{CHECK_BATCH, announce::needs_first_seen_times, hold_back},
 };
 use crate::{
     clock,
@@ -28,6 +28,7 @@ use crate::{
         hold::{self, RecipientCheck},
     },
     keys::Key,
+    tasks::join_all,
 };
 
 /// The inputs for signing an approved request.
@@ -93,8 +94,26 @@ impl Requests {
 
     /// Evaluates an announced request again under the current conditions.
     pub(super) async fn reevaluate(self: &Arc<Self>, id: RequestId) {
+        let recipients = self.check_live_recipients(id).await;
+        self.reevaluate_after_check(id, recipients).await;
+    }
+
+    pub(super) async fn reevaluate_all(self: Arc<Self>, ids: Vec<RequestId>) {
+        for batch in ids.chunks(CHECK_BATCH) {
+            // The checks end in any order, and a budget must admit the requests in the given one.
+            let checks = join_all(batch.iter().map(|id| self.check_live_recipients(*id))).await;
+            let checked = batch.iter().zip(checks);
+            join_all(checked.map(|(id, check)| self.reevaluate_after_check(*id, check))).await;
+        }
+    }
+
+    async fn check_live_recipients(&self, id: RequestId) -> RecipientCheck {
+        let Some(record) = self.peek(id) else { return RecipientCheck::NotMade };
+        self.check_recipients(&record).await
+    }
+
+    async fn reevaluate_after_check(self: &Arc<Self>, id: RequestId, recipients: RecipientCheck) {
         let Some(record) = self.peek(id) else { return };
-        let recipients = self.check_recipients(&record).await;
         let (evaluator, reach) = match self.evaluator_after_check(&record, recipients) {
             Ok(prepared) => prepared,
             Err(failure) if kind_of(&record).is_some() => {

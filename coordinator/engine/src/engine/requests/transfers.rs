@@ -393,10 +393,4 @@ impl Requests {
         }
         ready
     }
-
-    pub(super) async fn reevaluate_all(self: Arc<Self>, ids: Vec<RequestId>) {
-        for batch in ids.chunks(CHECK_BATCH) {
-            join_all(batch.iter().map(|id| self.reevaluate(*id))).await;
-        }
-    }
 }
