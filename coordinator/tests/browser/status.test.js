@@ -165,13 +165,15 @@ test("the status pages", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL },
   await t.test("with a node stopped, what Overview has left of a limit is the most that passes", async () => {
     await page.goto("/console/overview");
     const left = await page.locator("#limits tr", { hasText: "vault-payouts" }).locator("td").nth(4).innerText();
-    assert.equal(left, "7.5 SOL");
+    assert.equal(left, "7.50 SOL");
 
     /** @param {number} lamports */
     const submit = (lamports) =>
       cluster.run(`request submit --wallet vault --to ${exchange} --lamports ${lamports} --blockhash ${exchange} --idempotency-key left-${lamports} ${BACKEND}`);
     const FEE = 5_000;
-    await assert.rejects(submit(7.5e9 - FEE + 1), /at most 7.5 SOL would pass now/);
+    const { state, reasons } = await submit(7.5e9 - FEE + 1);
+    assert.equal(state, "denied");
+    assert.match(reasons[0].message, /at most 7.5 SOL would pass now/);
     assert.equal((await submit(7.5e9 - FEE)).state, "announced");
   });
 

@@ -48,10 +48,12 @@ impl Node {
                 facts.push(Fact::new(t.say("section.policy"), version));
             }
             let valid_for = t.count("value.days", status.certificate_days);
+            // The link's protocol version follows the plus sign.
+            let release = status.software.split('+').next().unwrap_or_default();
             facts.extend([
                 Fact::new(t.say("nodes.keys"), status.keys.len()),
                 Fact::new(t.say("nodes.certificate"), t.one("nodes.valid", valid_for)),
-                Fact::new(t.say("nodes.software"), status.software.escape_debug()),
+                Fact::new(t.say("nodes.software"), release.escape_debug()),
             ]);
             if let Some(clock) = &status.clock
                 && !clock.fault.is_empty()
