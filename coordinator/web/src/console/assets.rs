@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-const FILES: [(&str, &str, &str); 13] = [
+const FILES: [(&str, &str, &str); 14] = [
     ("addresses.js", SCRIPT, include_str!("assets/addresses.js")),
     ("batch.js", SCRIPT, include_str!("assets/batch.js")),
     ("console.css", "text/css; charset=utf-8", include_str!("assets/console.css")),
@@ -21,6 +21,7 @@ const FILES: [(&str, &str, &str); 13] = [
     ("live.js", SCRIPT, include_str!("assets/live.js")),
     ("page.js", SCRIPT, include_str!("assets/page.js")),
     ("passkey.js", SCRIPT, include_str!("assets/passkey.js")),
+    ("people.js", SCRIPT, include_str!("assets/people.js")),
     ("proposals.js", SCRIPT, include_str!("assets/proposals.js")),
     ("retry.js", SCRIPT, include_str!("assets/retry.js")),
     ("transfer.js", SCRIPT, include_str!("assets/transfer.js")),

@@ -115,7 +115,7 @@ impl Guest {
     }
 
     /// Returns the session that the cookie names, whether or not it is valid.
-    fn session(&self) -> Option<sessions::TokenHash> {
+    pub(super) fn session(&self) -> Option<sessions::TokenHash> {
         let (name, _) = self.session_cookie();
         cookie(&self.headers, name).map(sessions::token_hash)
     }
