@@ -20,6 +20,8 @@ use quorate_proto::v1;
 
 use crate::ending::Topic;
 
+/// The time for which a proposal collects signatures.
+pub(crate) const PROPOSAL_LIFETIME_MS: u64 = 7 * 24 * 3_600_000;
 /// Maximum names in each list of a [`v1::WaitingItem`].
 pub(crate) const MAX_NAMES: usize = 64;
 /// Maximum names in the description of one group's missing signatures.
@@ -484,7 +486,7 @@ impl Collection {
     /// Returns whether a person may discard this proposal. Discarding must not destroy anyone
     /// else's signature or obstruct a veto.
     #[must_use]
-    pub fn may_discard(&self, person: &str) -> bool {
+    pub fn may_discard(&self, person: &str, suspended: &[v1::Suspended]) -> bool {
         let Some(proposal) = self.proposal() else { return false };
         if self.replaces().is_some() {
             return false;
@@ -500,10 +502,10 @@ impl Collection {
             return false;
         };
         let document = policy.document();
-        let author = document.people().values().find(|known| known.id.as_str() == proposal.author);
-        let is_author_suspended = author.is_some_and(|author| {
-            let mut ids = author.credentials.keys();
-            ids.any(|id| document.credential(author.id.as_str(), id.as_str()).is_none())
+        // A later proposal was opened with a credential that still works.
+        let opened_ms = proposal.expires_ms.saturating_sub(PROPOSAL_LIFETIME_MS);
+        let is_author_suspended = suspended.iter().any(|suspension| {
+            suspension.person == proposal.author && opened_ms <= suspension.since_ms
         });
         let is_signer = document.voter(person).is_some_and(|voter| {
             voter.is_person()

@@ -191,6 +191,17 @@ test("people join and leave", { timeout: 600_000 }, async (t) => {
     await erin.sees("The change was withdrawn");
   });
 
+  await t.test("the CLI warns of a credential that a pending version gives to a suspended person", async () => {
+    const key = generateKeyPairSync("ed25519").publicKey.export({ format: "der", type: "spki" }).subarray(-32).toString("hex");
+    const entry = `[[person.credential]]\nid = "spare"\nkind = "ed25519"\nkey = "${key}"\n`;
+    await cluster.changePolicy((text) => text.replace(/^id = "dave"\ngroups.*\n/m, `$&${entry}`));
+    const [pending] = (await cluster.as("alice", "suspend dave --all")).pending;
+    assert.deepEqual(pending.credentials, ["spare"]);
+    assert.match(pending.veto[0], new RegExp(`^quorate policy edit veto-${pending.version}.toml`));
+    await cluster.changePolicy((text) => text);
+    assert.deepEqual((await cluster.as("alice", "suspend dave --all")).pending, []);
+  });
+
   await t.test("a restart ends links and sessions, and pages and actions say so", async () => {
     const link = await invite("frank", ["treasury"]);
     // The page stays as it is, as on a phone that was asleep.
@@ -222,7 +233,7 @@ test("people join and leave", { timeout: 600_000 }, async (t) => {
     cluster.kill("node");
     cluster.kill("node");
     await alice.press("Freeze with");
-    await alice.sees("The freeze is recorded. Too few nodes have confirmed it");
+    await alice.page.locator("#alert-text", { hasText: "The freeze is recorded, but not in force" }).waitFor();
     await alice.sees(/are not known to be frozen, and are enough to sign: Node \d, Node \d/);
     assert.doesNotMatch(await alice.page.innerText("body"), /did not work|Nothing is signed|send it again/);
     await inspectBoth(alice, "freeze-unconfirmed");
@@ -230,13 +241,26 @@ test("people join and leave", { timeout: 600_000 }, async (t) => {
 
   const link = await invite("frank", ["treasury"]);
 
+  await t.test("a suspension that two nodes lack is an error, and the page keeps a warning", async () => {
+    await alice.page.goto("/console/people/suspend?person=bob");
+    await alice.press("Suspend with");
+    await alice.page.locator("#alert-text", { hasText: "The suspension is recorded, but not in force" }).waitFor();
+    assert.equal(await alice.page.textContent("#notice"), "");
+    await alice.page.goto("/console/freeze");
+    await alice.page.goto("/console/people/suspend?person=bob");
+    await alice.sees("The suspension of bob is recorded, but not confirmed");
+    await alice.sees(/not known to have the suspension, and are enough to sign: Node \d, Node \d/);
+    await alice.page.goto("/console/freeze");
+  });
+
   await t.test("a person who suspends themselves from Freeze sees the result after the session ends", async () => {
     await alice.page.getByLabel("Person").selectOption("alice");
     await alice.open("Continue", "button");
     await alice.sees("It is suspended last");
     await alice.press("Suspend with");
     await alice.page.waitForURL(/sign-in/);
-    await alice.sees(/Suspended for alice: Key file, Passkey\..*still count towards policy changes.*Too few nodes/);
+    await alice.page.locator("#alert-text", { hasText: "The suspension is recorded, but not in force" }).waitFor();
+    assert.deepEqual((await suspended()).slice(0, 2), ["alice/key", "alice/passkey"]);
   });
 
   await t.test("a link expires after a day", async () => {

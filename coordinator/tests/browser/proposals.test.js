@@ -212,6 +212,9 @@ test("proposals", async (t) => {
     await Promise.all([alice.page.waitForResponse("**/console/signatures"), alice.press("Suspend with")]);
     await assert.rejects(discard(signedByCarol), /only your own proposal/);
     await discard(inTerminal);
+    cluster.write("later.toml", limit(84_000)(await (await alice.page.request.get("/console/policy/next.toml")).text()));
+    const [later] = (await cluster.as("bob", "proposal open later.toml --yes")).proposals;
+    await assert.rejects(discard(later.id), /before their suspension/);
     await alice.page.goto(inConsole);
     await alice.sees("Can sign only in a terminal, with a key file: bob, carol.");
     await cluster.as("alice", "suspend bob key");

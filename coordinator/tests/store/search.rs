@@ -415,7 +415,7 @@ async fn payments_indexed_before_an_upgrade_are_found_by_part_of_an_address() {
 
     let database = rusqlite::Connection::open(backend.path()).expect("opens");
     let downgrade = "DROP INDEX payment_by_start; DROP INDEX payment_by_end; \
-        DROP INDEX deposit_by_start; DROP INDEX deposit_by_end; PRAGMA user_version = 17;";
+        DROP INDEX deposit_by_start; DROP INDEX deposit_by_end; DROP TABLE ended_proposal;";
     database.execute_batch(downgrade).expect("writes");
     drop(database);
 
@@ -424,6 +424,12 @@ async fn payments_indexed_before_an_upgrade_are_found_by_part_of_an_address() {
     for part in [&address[..6], &address[address.len() - 4..]] {
         assert_eq!(pages(&store, text(part)).await.0, [0]);
     }
+    assert_eq!(store.ended_proposals(0).await, Ok(vec![]));
+
+    let database = rusqlite::Connection::open(backend.path()).expect("opens");
+    let layout: i64 =
+        database.query_row("PRAGMA user_version", [], |row| row.get(0)).expect("read");
+    assert_eq!(layout, 16, "the previous release must still open the store");
 }
 
 /// Checks that payments stored by a released build are decoded with that store's keys and policy.

@@ -1,6 +1,7 @@
 //! `quorate suspend`.
 
 mod additions;
+mod pending;
 mod vetoes;
 
 use std::collections::BTreeSet;
@@ -62,11 +63,14 @@ fn sign(context: &Context, args: &SuspendArgs, credential: &str) -> Result<Signi
 async fn credentials_of(client: &Client, holder: &str) -> Result<Vec<String>, Fail> {
     let policy = client.policy(ACTIVE_VERSION).await?;
     let document = Document::parse(&policy.document).map_err(Fail::invalid)?;
-    let person = document.people().values().find(|person| person.id.as_str() == holder);
-    Ok(match person {
+    Ok(credentials_in(&document, holder))
+}
+
+fn credentials_in(document: &Document, holder: &str) -> Vec<String> {
+    match document.people().values().find(|person| person.id.as_str() == holder) {
         Some(person) => person.credentials.keys().map(ToString::to_string).collect(),
         None => vec![MACHINE_CREDENTIAL.to_owned()],
-    })
+    }
 }
 
 /// Suspends each of the holder's credentials. One failure does not keep the others from being sent.
@@ -113,6 +117,7 @@ async fn suspend_all(context: &Context, args: &SuspendArgs) -> Result<Reply, Fai
     let reply = freeze::with_lacking(describe(&list), &Vec::from_iter(lacking));
     let reply = add_active(reply, &client, holder).await;
     let reply = vetoes::add(reply, context, &client, holder, &credentials, Some(signer)).await;
+    let reply = pending::add(reply, context, &client, holder, signer).await;
     Ok(additions::add(reply, &client, holder).await)
 }
 

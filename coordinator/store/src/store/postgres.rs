@@ -12,6 +12,7 @@ use super::{Access, Store, StoreError, runner::Runner};
 mod address;
 mod connection;
 mod driver;
+mod indexes;
 mod migration;
 mod peers;
 mod pin;

@@ -47,9 +47,12 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/closing.sql"),
     include_str!("sqlite/books.sql"),
     include_str!("sqlite/renewals.sql"),
-    include_str!("sqlite/ended_proposals.sql"),
-    include_str!("address_parts.sql"),
 ];
+
+/// Applied at every start, and create only what is missing. They do not raise the layout version, so
+/// earlier builds still open the file.
+const ADDITIONS: &[&str] =
+    &[include_str!("sqlite/ended_proposals.sql"), include_str!("address_parts.sql")];
 
 /// Size of the writer's page cache. It holds the inner pages of all indexes of a large store.
 const CACHE_KIB: i64 = 32 << 10;
@@ -286,7 +289,7 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     }
 
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Exclusive)?;
-    for migration in MIGRATIONS.iter().skip(applied) {
+    for migration in MIGRATIONS.iter().skip(applied).chain(ADDITIONS) {
         transaction.execute_batch(migration)?;
     }
     transaction.pragma_update(None, "user_version", to_sql(MIGRATIONS.len() as u64)?)?;

@@ -71,7 +71,8 @@ impl Quorum {
                 .map(|statement| statement.person().to_owned())
                 .collect(),
             asks_me: !has_mine && clause.quorum.iter().any(takes_mine),
-            may_discard: !me.suspended && collection.may_discard(&me.person),
+            may_discard: !me.suspended
+                && collection.may_discard(&me.person, &visit.calls.suspended()),
             not_before_ms: 0,
             collection,
         })

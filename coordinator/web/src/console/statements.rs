@@ -10,7 +10,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1::{Failure, FailureCode};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     display, people, quorum, rejection,
@@ -117,16 +117,18 @@ pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
         Statement::Freeze(_) => {
             let delivered = visit.calls.freeze(vec![signed.encode().into()]).await;
             let reach = Reach::of(&visit, &signed, delivered.map(|(_, lacking)| lacking))?;
-            let key =
-                if matches!(reach, Reach::TooFew) { "done.freeze_stored" } else { "done.frozen" };
-            Ok(json(&json!({"message": reach.qualify(t, t.say(key))})))
+            Ok(json(&reach.answer(t, t.say("done.frozen"), "script.freeze_unconfirmed")))
         }
         Statement::Suspend(suspend) => {
             let delivered = visit.calls.suspend(vec![signed.encode().into()]).await;
             let reach = Reach::of(&visit, &signed, delivered.map(|(_, lacking)| lacking))?;
-            let message = reach.qualify(t, &people::describe_suspension(&visit, suspend)?);
+            let result = people::describe_suspension(&visit, suspend)?;
+            let mut answer = reach.answer(t, &result, "script.suspension_unconfirmed");
             let signed_out = suspend.holder == me.person && suspend.suspended == me.credential;
-            Ok(json(&json!({"message": message, "signed_out": signed_out})))
+            if let Some(fields) = answer.as_object_mut() {
+                fields.insert("signed_out".to_owned(), signed_out.into());
+            }
+            Ok(json(&answer))
         }
         _ => quorum::submit_consent(&visit, &signed).await,
     }
@@ -141,8 +143,8 @@ enum Reach {
 }
 
 impl Reach {
-    /// Interprets the delivery of a stop. One that is stored is a result and not a failure: it
-    /// holds at the coordinator, and nodes get it when they reconnect.
+    /// Interprets the delivery of a stop. One that is stored need not be signed again: it holds at
+    /// the coordinator, and nodes get it when they reconnect.
     fn of(
         visit: &Visit,
         signed: &SignedStatement,
@@ -165,12 +167,14 @@ impl Reach {
         }
     }
 
-    /// Adds a warning to a result if some node lacks the stop.
-    fn qualify(&self, t: Text, result: &str) -> String {
+    /// Returns the `message` of a stop that is in force, or else the key of the script's `error`.
+    fn answer(&self, t: Text, result: &str, error: &str) -> Value {
         match self {
-            Self::AllBut(nodes) if nodes.is_empty() => result.to_owned(),
-            Self::AllBut(nodes) => t.fill("done.lacking", &[&result, &display::nodes(t, nodes)]),
-            Self::TooFew => t.one("done.too_few", result),
+            Self::AllBut(nodes) if nodes.is_empty() => json!({"message": result}),
+            Self::AllBut(nodes) => {
+                json!({"message": t.fill("done.lacking", &[&result, &display::nodes(t, nodes)])})
+            }
+            Self::TooFew => json!({"error": error}),
         }
     }
 }

@@ -112,7 +112,11 @@ async fn records(context: &Context) -> Option<Vec<GovernanceRecord>> {
 
 /// Returns the veto commands. A new freeze vetoes an unfreeze. Resubmitting the active policy as
 /// the next version is a tightening, which replaces a waiting loosening.
-fn commands(context: &Context, version: Option<u64>, signer: Option<&PersonArgs>) -> Vec<String> {
+pub(super) fn commands(
+    context: &Context,
+    version: Option<u64>,
+    signer: Option<&PersonArgs>,
+) -> Vec<String> {
     let word = |text: &str| shell_word(Path::new(text));
     let by = match signer {
         Some(PersonArgs { person, credential, key: Some(key), .. }) => format!(

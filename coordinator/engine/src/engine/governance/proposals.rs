@@ -170,9 +170,9 @@ impl Governance {
     ) -> Result<(), Failure> {
         let open = self.collection(id).await?.ok_or_else(not_open)?;
         let (Some(proposal), Some(topic), true) =
-            (open.proposal(), open.topic(), open.may_discard(person))
+            (open.proposal(), open.topic(), open.may_discard(person, &self.suspended()))
         else {
-            let message = "you can discard only your own proposal or a suspended colleague's, if nobody else has signed it and it does not veto a pending version";
+            let message = "you can discard only your own proposal or one that a colleague opened before their suspension, if nobody else has signed it and it does not veto a pending version";
             return Err(Failure::new(FailureCode::NotAuthorised, message).hint("let it expire"));
         };
 

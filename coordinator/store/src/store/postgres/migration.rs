@@ -9,12 +9,13 @@ use super::{
     super::StoreError,
     Address,
     connection::{CALL_TIMEOUT, WRITE_LOCK, failed, settings},
+    indexes,
 };
 
 /// Applied in order, once each; the table `layout` counts the applied ones.
 const MIGRATIONS: &[&str] = &[include_str!("schema.sql")];
 
-/// Applied if the named table or index is missing. They do not raise the layout version, so earlier
+/// Applied if the named table is missing. They do not raise the layout version, so earlier
 /// builds still start on the database.
 const ADDITIONS: &[(&str, &str)] = &[
     ("sign_count", include_str!("sign_count.sql")),
@@ -27,7 +28,6 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("book", include_str!("books.sql")),
     ("renewal_file", include_str!("renewals.sql")),
     ("ended_proposal", include_str!("ended_proposals.sql")),
-    ("deposit_by_end", include_str!("../address_parts.sql")),
 ];
 
 /// The deadline of one file, whose statements may each take the whole `statement_timeout`.
@@ -50,8 +50,14 @@ pub(super) fn prepare(address: &Address) -> Result<i64, StoreError> {
     }
 
     let number = migrate(&mut connection, applied).map_err(|error| failed(&error))?;
+    let missing = indexes::first_missing(&connection).map_err(|error| failed(&error))?;
     // The number is valid only on this server.
     address.run_and_identify(&connection, "COMMIT").map_err(|error| failed(&error))?;
+
+    // A `pg_restore` may still be about to create the indexes.
+    if missing.is_some() && !address.is_reopened {
+        indexes::build_in_background(address.clone())?;
+    }
     Ok(number)
 }
 
@@ -84,6 +90,11 @@ fn migrate(connection: &mut Connection, applied: usize) -> Result<i64, CallError
         if is_missing {
             apply(connection, file)?;
         }
+    }
+
+    // A new database has no rows, so its indexes are built at once.
+    if applied == 0 {
+        apply(connection, indexes::FILE)?;
     }
 
     // `ON CONFLICT` fails without the primary key, which `pg_restore` creates after all rows.

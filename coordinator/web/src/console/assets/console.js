@@ -24,7 +24,7 @@ const DEEDS = {
   ...proposals,
   async sign({ action = "", subject = "" }) {
     const answer = await sign(action, subject);
-    notify(answer.message);
+    notify(answer.error ? new Refusal(answer.error) : answer.message);
     if (answer.location) go(answer.location);
     else await refresh();
   },

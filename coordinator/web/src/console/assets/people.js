@@ -32,14 +32,17 @@ function invitePerson() {
 /** Suspends credentials in turn. Each is a statement of its own, with its own prompt. @param {string[]} subjects */
 async function suspendEach(subjects) {
   let result = "";
+  /** @type {Refusal | undefined} A later success says nothing about an earlier suspension. */
+  let unconfirmed;
   try {
     for (const subject of subjects) {
       const answer = await sign("suspend", subject);
-      result = answer.message ?? "";
+      if (answer.error) unconfirmed = new Refusal(answer.error);
+      result = unconfirmed?.message ?? answer.message ?? "";
       // Without a session, the notice follows the user to the sign-in page.
       if (answer.signed_out) delete document.body.dataset.csrf;
     }
-    notify(result);
+    notify(unconfirmed ?? result);
   } catch (error) {
     if (!result) throw error;
     const cause = error instanceof Refusal ? error : new Refusal("script.cancelled");

@@ -16,7 +16,7 @@ use crate::console::{
     visit::{Outcome, Visit},
 };
 
-/// The time that a connected node may take to report a new freeze in its status.
+/// The time that a connected node may take to report a new stop in its status.
 const REPORT_MS: u64 = 10_000;
 
 #[derive(Template)]
@@ -149,20 +149,25 @@ fn credentials(document: &Document) -> Vec<String> {
         .collect()
 }
 
-/// Warns if the nodes that are not known to be frozen are enough to sign.
-fn unconfirmed(visit: &Visit, state: &v1::FreezeState) -> Option<String> {
-    let t = visit.guest.t;
+/// Names the nodes that are not known to have a stop, if they are enough to sign.
+pub(in crate::console) fn unconfirmed_nodes(
+    visit: &Visit,
+    since_ms: u64,
+    has_stop: impl Fn(&v1::NodeStatus) -> bool,
+) -> Option<String> {
     let cluster = visit.calls.cluster();
-    let is_new = clock::now_ms().saturating_sub(state.since_ms) < REPORT_MS;
-    let is_frozen = |status: &v1::NodeStatus| {
-        is_new || status.freeze.as_ref().is_some_and(|freeze| freeze.frozen)
-    };
-    let others = cluster.nodes.iter().filter(|node| !node.status.as_ref().is_some_and(is_frozen));
+    let is_new = clock::now_ms().saturating_sub(since_ms) < REPORT_MS;
+    let confirms = |status: &v1::NodeStatus| is_new || has_stop(status);
+    let others = cluster.nodes.iter().filter(|node| !node.status.as_ref().is_some_and(confirms));
     let others = Vec::from_iter(others.map(|node| node.index));
     if others.len() < usize::from(visit.api().cluster_file().threshold) {
         return None;
     }
-    Some(t.one("freeze.unconfirmed", display::nodes(t, others)))
+    Some(display::nodes(visit.guest.t, others))
+}
+
+fn is_frozen(status: &v1::NodeStatus) -> bool {
+    status.freeze.as_ref().is_some_and(|freeze| freeze.frozen)
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
@@ -174,7 +179,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let quorums = quorum::open(&visit).await?;
     let page = Page {
         t,
-        unconfirmed: unconfirmed(&visit, &state),
+        unconfirmed: unconfirmed_nodes(&visit, state.since_ms, is_frozen),
         state,
         lifting: quorums.into_iter().find(|quorum| quorum.collection.proposal().is_none()),
         suspended: visit.me.suspended,

@@ -15,7 +15,7 @@ use super::credential_name;
 use crate::{
     console::{
         display::Fact,
-        pages::freeze::{Veto, vetoes},
+        pages::freeze::{Veto, unconfirmed_nodes, vetoes},
         run_blocking,
         text::Text,
         visit::{Outcome, Visit},
@@ -35,6 +35,8 @@ struct Page {
     may_freeze: bool,
     may_remove: bool,
     groups: String,
+    /// The nodes that may lack a suspension, if they are enough to sign.
+    unconfirmed: Option<String>,
     warnings: Vec<String>,
     vetoes: Vec<Veto>,
 }
@@ -107,6 +109,17 @@ pub(in crate::console) fn describe_suspension(
     Ok(sentences.join(" "))
 }
 
+fn unconfirmed(visit: &Visit, holder: &str) -> Option<String> {
+    let suspensions = visit.calls.suspended_in_policy();
+    suspensions.iter().filter(|ours| ours.person == holder).find_map(|ours| {
+        // A node may have somebody else's suspension of the same credential.
+        unconfirmed_nodes(visit, ours.since_ms, |status| {
+            let mut theirs = status.suspended.iter();
+            theirs.any(|theirs| theirs.person == holder && theirs.credential == ours.credential)
+        })
+    })
+}
+
 fn page(visit: &Visit) -> Result<Page, Problem> {
     let t = visit.guest.t;
     let document = visit.document();
@@ -136,6 +149,7 @@ fn page(visit: &Visit) -> Result<Page, Problem> {
         may_freeze: visit.may_freeze(),
         may_remove: visit.may_propose(),
         groups: t.list(&document.authority().freeze),
+        unconfirmed: unconfirmed(visit, &name),
         warnings: warnings(visit, document, person),
         vetoes: vetoes(visit),
         person: name,

@@ -18,11 +18,10 @@ use quorate_proto::v1::{Failure, FailureCode};
 use super::{
     super::{Governance, now},
     listing::{NO_POLICY, StoredProposal},
-    validation::LIFETIME_MS,
 };
 use crate::{
     clock,
-    collection::policy_topic,
+    collection::{PROPOSAL_LIFETIME_MS, policy_topic},
     ending::{Cause, Ended, ProposalState, Topic},
 };
 
@@ -64,7 +63,7 @@ fn superseded(stored: &StoredProposal, records: &RecordSet, now: &Moment) -> Opt
         return None;
     }
 
-    let proposed_ms = proposal.expires_ms.saturating_sub(LIFETIME_MS);
+    let proposed_ms = proposal.expires_ms.saturating_sub(PROPOSAL_LIFETIME_MS);
     let was_pending = signed_ms <= proposed_ms;
     let cause = if is_policy && was_pending {
         Cause::TooLate { version }

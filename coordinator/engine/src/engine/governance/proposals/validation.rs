@@ -34,12 +34,9 @@ use super::{
 };
 use crate::{
     clock,
-    collection::{Collection, PendingVersion, Signers},
+    collection::{Collection, PROPOSAL_LIFETIME_MS, PendingVersion, Signers},
     error::malformed,
 };
-
-/// The time for which a proposal collects signatures.
-pub(super) const LIFETIME_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Bounds the threads that parse and compare proposed documents.
 static VALIDATIONS: Semaphore = Semaphore::const_new(2);
@@ -194,7 +191,7 @@ impl Governance {
             author,
             invitee,
             loosens: true,
-            expires_ms: now_ms.saturating_add(LIFETIME_MS),
+            expires_ms: now_ms.saturating_add(PROPOSAL_LIFETIME_MS),
         };
 
         let governance = Arc::clone(self);
