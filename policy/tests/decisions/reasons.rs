@@ -287,3 +287,23 @@ fn removing_an_initiator_from_two_rules_names_no_condition() {
         [format!("rule small: {reason}"), format!("rule large: {reason}")]
     );
 }
+
+#[test]
+fn a_removed_initiator_does_not_hide_a_raised_threshold() {
+    let old = document(
+        "[[rule]]\nid = 'any'\neffect = 'allow'\nmatch = {}\n\
+         [[rule]]\nid = 'large'\neffect = 'allow'\nrequire = [{ group = 'treasury', min = 2 }]\n\
+         match = { initiator = ['alice', 'bob'], asset = 'native', amount_over = '1 SOL' }\n",
+    );
+    let new = old.edit("['alice', 'bob']", "['alice']").edit("'1 SOL'", "'11 SOL'");
+
+    let reason = |part: &str| {
+        format!(
+            "rule large: it no longer applies to some {part}, which another rule may allow without its conditions"
+        )
+    };
+    assert_eq!(
+        classify(&parse(&old), &parse(&new)).loosened,
+        [reason("initiators"), reason("payments")]
+    );
+}

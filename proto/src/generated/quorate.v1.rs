@@ -7349,8 +7349,8 @@ pub mod proposals_client {
                 .insert(GrpcMethod::new("quorate.v1.Proposals", "SignProposal"));
             self.inner.unary(req, path, codec).await
         }
-        /// Takes the author's cancel statement, whose `request` is the proposal's id. Refused once somebody
-        /// else has signed.
+        /// Takes a cancel statement, whose `request` is the proposal's id: the author's, or a colleague's if
+        /// the author was suspended since. Refused once somebody else has signed.
         pub async fn discard_proposal(
             &mut self,
             request: impl tonic::IntoRequest<super::ProposalStatement>,
@@ -7430,8 +7430,8 @@ pub mod proposals_server {
             &self,
             request: tonic::Request<super::ProposalStatement>,
         ) -> std::result::Result<tonic::Response<super::ProposalOutcome>, tonic::Status>;
-        /// Takes the author's cancel statement, whose `request` is the proposal's id. Refused once somebody
-        /// else has signed.
+        /// Takes a cancel statement, whose `request` is the proposal's id: the author's, or a colleague's if
+        /// the author was suspended since. Refused once somebody else has signed.
         async fn discard_proposal(
             &self,
             request: tonic::Request<super::ProposalStatement>,

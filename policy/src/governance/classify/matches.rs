@@ -190,6 +190,14 @@ impl<'m> Selection<'m> {
             && rest_contains(self.matches, narrow.matches)
     }
 
+    /// Like [`Self::contains_now`], whatever the initiators and wallets are.
+    pub(super) fn contains_payments_of(&self, narrow: &Selection<'_>) -> bool {
+        let any_sender = Match { wallets: None, initiators: None, ..self.matches.clone() };
+        recipients_contain(&self.matches.to, &narrow.matches.to)
+            && target_contains(self, narrow)
+            && rest_contains(&any_sender, narrow.matches)
+    }
+
     /// Returns the named destinations whose family has token accounts.
     fn with_token_accounts(&self) -> impl Iterator<Item = (&Address, &'static dyn TokenAccounts)> {
         let named = match &self.matches.to {

@@ -240,20 +240,25 @@ impl<'d> Rules<'d> {
 
         let mut edits = missing_conditions(old, &[rule], self.document);
         let Match { wallets, initiators, .. } = &rule.matches;
-        let lost = if !set_contains(initiators.as_ref(), remaining.initiators.as_ref()) {
-            "initiators"
-        } else if !set_contains(wallets.as_ref(), remaining.wallets.as_ref()) {
-            "wallets"
-        } else if !selection.contains(reach) {
-            "payments"
-        } else if escapes_list || edits.is_empty() {
-            "allow-list entries"
-        } else {
-            return edits;
-        };
-        edits.push(format!(
-            "it no longer applies to some {lost}, which another rule may allow without its conditions"
-        ));
+        let mut lost = Vec::new();
+        if !set_contains(initiators.as_ref(), remaining.initiators.as_ref()) {
+            lost.push("initiators");
+        }
+        if !set_contains(wallets.as_ref(), remaining.wallets.as_ref()) {
+            lost.push("wallets");
+        }
+        if !selection.contains_payments_of(reach) || (lost.is_empty() && !selection.contains(reach))
+        {
+            lost.push("payments");
+        }
+        if lost.is_empty() && (escapes_list || edits.is_empty()) {
+            lost.push("allow-list entries");
+        }
+        for part in lost {
+            edits.push(format!(
+                "it no longer applies to some {part}, which another rule may allow without its conditions"
+            ));
+        }
         edits
     }
 }
