@@ -6,9 +6,8 @@ import textwrap
 from collections.abc import Iterator
 
 from markup import document, fenced, prose
-from repository import files, read, relative
+from repository import ALERTS, files, read, relative
 
-PAGE = "docs/reference/alerts.md"
 INTRODUCTION = """\
 Every alert of the Prometheus rules in `deploy/prometheus`. Critical alerts should page someone;
 warnings can wait for working hours. [Monitoring](../guides/monitoring.md) explains how to load
@@ -34,7 +33,7 @@ def describe(path: str) -> Iterator[str]:
             sys.exit(f"{runbook} does not mention {name}; describe the response there")
         summary = prose(TEMPLATE.sub(lambda label: label[1].upper(), rule["summary"]))
         duration = f", after {rule['duration']}" if rule["duration"] else ""
-        link = relative(PAGE, runbook) + rule["anchor"]
+        link = relative(ALERTS, runbook) + rule["anchor"]
         yield f"### {name}"
         yield f"**{rule['severity'].capitalize()}**{duration}: {summary}. [Runbook]({link})"
         yield fenced("text", textwrap.dedent(rule["expression"]).splitlines())
@@ -44,4 +43,4 @@ def pages() -> dict[str, str]:
     blocks = [INTRODUCTION]
     for path in sorted(files("deploy/prometheus/*alerts.yml")):
         blocks += describe(path)
-    return {PAGE: document(PAGE, "Alert rules", "deploy/prometheus", blocks)}
+    return {ALERTS: document(ALERTS, "Alert rules", blocks)}

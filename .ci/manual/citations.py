@@ -5,7 +5,6 @@ import re
 import tomllib
 from collections.abc import Iterator
 
-from markup import GENERATED
 from repository import FENCED_BLOCK, exit_on, files, read
 
 PATH = re.compile(r"(?<![\w./$*}-])(?:[\w.-]+/)*[\w.@-]+/?(?![\w./*{@-])")
@@ -86,8 +85,7 @@ def check(page: str, text: str, sources: Sources) -> Iterator[str]:
 def check_all() -> Iterator[str]:
     sources = Sources()
     for page in files("*.md"):
-        if not (text := read(page)).startswith(GENERATED):
-            yield from check(page, text, sources)
+        yield from check(page, read(page), sources)
 
 
 if __name__ == "__main__":

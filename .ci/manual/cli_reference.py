@@ -78,7 +78,7 @@ def pages(programs: Path) -> dict[str, str]:
 
     def add(name: str, title: str, blocks: list[str]) -> None:
         page = f"docs/reference/cli/{name}.md"
-        found[page] = document(page, title, "the programs' help", blocks)
+        found[page] = document(page, title, blocks)
 
     cli = Help(programs, ["quorate"])
     options = cli.arguments["Global options"]
@@ -99,4 +99,4 @@ def pages(programs: Path) -> dict[str, str]:
     for name in node.names_below():
         blocks += describe(node.below(name), options)
     add("quorate-node", "quorate-node", blocks)
-    return found
+    return dict(sorted(found.items(), key=lambda page: not page[0].endswith("README.md")))

@@ -53,5 +53,5 @@ def pages() -> dict[str, str]:
             f"The values are those of `{path}`. "
             "† marks a line that is commented out there, whose value may be only an example."
         )
-        found[page] = document(page, f"{Path(page).stem}.toml", path, [introduction, note, *tables])
+        found[page] = document(page, f"{Path(page).stem}.toml", [introduction, note, *tables])
     return found

@@ -60,7 +60,7 @@ def fuzz_page() -> str:
             sys.exit(f"{path} has no module comment; describe its input and checks in one")
         rows.append([f"`{target['name']}`", prose(comment)])
     blocks = [FUZZ_INTRODUCTION, table(["Target", "Input and checks"], rows)]
-    return document(FUZZ_TARGETS, "Fuzz targets", "fuzz/fuzz_targets", blocks)
+    return document(FUZZ_TARGETS, "Fuzz targets", blocks)
 
 
 def mutated_functions(crate: str) -> dict[str, str]:
@@ -104,9 +104,9 @@ def template_page() -> str:
         scenarios[name] = docstring(f"tests/system/operations/{module}.py", function)
     rows = [[f"`{name}`", prose(scenario)] for name, scenario in scenarios.items()]
     blocks = [TEMPLATE_INTRODUCTION, table(["Template", "Scenario"], rows)]
-    return document(TEMPLATES, "Templates of the system test", "tests/system", blocks)
+    return document(TEMPLATES, "Templates of the system test", blocks)
 
 
 def book_only_pages() -> dict[str, str]:
-    mutants = document(MUTANTS, "List of mutants", "evidence/mutants and the simulator", list(mutant_blocks()))
+    mutants = document(MUTANTS, "List of mutants", list(mutant_blocks()))
     return {FUZZ_TARGETS: fuzz_page(), MUTANTS: mutants, TEMPLATES: template_page()}

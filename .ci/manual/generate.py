@@ -1,16 +1,12 @@
-"""Checks or writes the generated pages, and the code that pages include."""
+"""Checks or writes the list of attack tests, and the code that pages include."""
 
 import argparse
 import re
 import sys
 import textwrap
 from collections.abc import Iterator
-from pathlib import Path
 
-import alert_reference
-import cli_reference
 import evidence_reference
-from markup import GENERATED
 from repository import ROOT, exit_on, files, read
 
 # The comment names a file, and in it the lines from `ANCHOR: NAME` to `ANCHOR_END: NAME` or the end of the file.
@@ -26,19 +22,15 @@ def include(block: re.Match[str]) -> str:
     return f"{opening}{textwrap.dedent(code[1])}```"
 
 
-def update(programs: Path, write: bool) -> Iterator[str]:
-    expected = cli_reference.pages(programs) | alert_reference.pages()
-    expected[evidence_reference.ATTACKS] = evidence_reference.attack_page()
+def update(write: bool) -> Iterator[str]:
+    expected = {evidence_reference.ATTACKS: evidence_reference.attack_page()}
     current = {page: read(page) for page in files("*.md")}
     for page in current.keys() - expected.keys():
         expected[page] = INCLUDE.sub(include, current[page])
-        if current[page].startswith(GENERATED):
-            yield f"{page} is no longer generated; delete it"
     for page, text in expected.items():
         if current.get(page) == text:
             continue
         if write:
-            (ROOT / page).parent.mkdir(exist_ok=True)
             (ROOT / page).write_text(text, encoding="utf-8")
         else:
             yield f"{page} is out of date; run .ci/manual.sh --write"
@@ -47,6 +39,4 @@ def update(programs: Path, write: bool) -> Iterator[str]:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--write", action="store_true")
-    parser.add_argument("programs", type=Path)
-    options = parser.parse_args()
-    exit_on(update(options.programs, options.write))
+    exit_on(update(parser.parse_args().write))

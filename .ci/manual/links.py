@@ -56,8 +56,8 @@ def exists(path: str, anchor: str | None) -> bool:
 
 
 def check_sources() -> Iterator[str]:
-    for page in set(files("docs/*.md")) - chapters() - {"docs/SUMMARY.md"}:
-        yield f"{page} is not in the book; add it to docs/SUMMARY.md"
+    for page in set(files("docs/*.md", ":!*/SUMMARY.md")) - chapters().keys():
+        yield f"{page} is in neither book; add it to a SUMMARY.md"
     for page in files("*.md"):
         for link in LINK_OR_CODE.finditer(read(page)):
             if link["text"] and not exists(resolve(page, link["path"]), link["anchor"]):

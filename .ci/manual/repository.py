@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterable
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -21,12 +22,16 @@ CONFIG_PAGES = {
     "chain-services/relayer/relayer.full.toml": "docs/reference/config/relayer.md",
     "chain-services/watcher/watcher.full.toml": "docs/reference/config/watcher.md",
 }
+# The manual for users, and the book for auditors, which is built into the manual's folder of that name.
+MANUAL, AUDITORS = "docs", "docs/internals"
+ALERTS = "docs/reference/alerts.md"
 FUZZ_TARGETS = "docs/internals/fuzz-targets.md"
 MUTANTS = "docs/internals/mutant-list.md"
 TEMPLATES = "docs/internals/system-templates.md"
 # Pages that only the book has, by their sources. Markdown links to the source, and the book to the page.
 # SUMMARY.md can list only a file, so the fuzz targets also go by their manifest.
 BOOK_ONLY = CONFIG_PAGES | {
+    "deploy/prometheus/alerts.yml": ALERTS,
     "fuzz/Cargo.toml": FUZZ_TARGETS,
     "fuzz/fuzz_targets": FUZZ_TARGETS,
     "evidence/mutants/mutants_node.toml": MUTANTS,
@@ -56,18 +61,23 @@ def relative(page: str, target: str) -> str:
     return posixpath.relpath(target, posixpath.dirname(page) or ".")
 
 
-def chapters() -> set[str]:
-    """Returns the files that SUMMARY.md lists."""
-    summary = "docs/SUMMARY.md"
-    links = LINK_OR_CODE.finditer(read(summary))
-    return {resolve(summary, link["path"]) for link in links if link["path"]}
+@cache
+def chapters() -> dict[str, str]:
+    """Maps each file that a SUMMARY.md lists to its book."""
+    found = {}
+    for book in (MANUAL, AUDITORS):
+        summary = f"{book}/SUMMARY.md"
+        links = LINK_OR_CODE.finditer(read(summary))
+        found |= {resolve(summary, link["path"]): book for link in links if link["path"]}
+    return found
 
 
 def book_path(path: str) -> str:
-    """Returns a file's path in the book. Pages outside docs/ go below `repository`."""
+    """Returns a file's path in the built books. Pages outside docs/ go below their book's `repository`."""
     path = BOOK_ONLY.get(path, path)
-    inside = path.removeprefix("docs/") if path.startswith("docs/") else f"repository/{path}"
-    return inside.replace("README.md", "index.md")
+    if not path.startswith("docs/"):
+        path = f"{chapters()[path]}/repository/{path}"
+    return path.removeprefix("docs/").replace("README.md", "index.md")
 
 
 def exit_on(problems: Iterable[str]) -> None:

@@ -1,4 +1,4 @@
-"""Checks that a test detects every planted fault of the policy crate; see docs/internals/model-comparison.md.
+"""Checks that a test detects every planted fault of the policy crate; see docs/internals/policy-model.md.
 
 `check` needs no build: every mutant of mutants_policy.toml must apply.
 `run` also weaves all mutants into one copy of the crate, builds it, and runs the tests with each mutant in turn.

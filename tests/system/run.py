@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the system test against a `quorate` binary. See docs/internals/system-test.md."""
+"""Runs the system test against a `quorate` binary. See docs/internals/ci.md."""
 
 import argparse
 import itertools

@@ -38,8 +38,6 @@ fn pages() -> Vec<(PathBuf, String)> {
         }
     }
     paths.retain(|path| path.extension().is_some_and(|end| end == "md"));
-    // These pages are generated from the help, whose examples `help.rs` checks.
-    paths.retain(|path| !path.starts_with(root.join("docs/reference/cli")));
     paths.extend(CONFIGURATIONS.map(|file| root.join(file)));
     let read = |path: PathBuf| {
         let text = fs::read_to_string(&path).expect("a page");

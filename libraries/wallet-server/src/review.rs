@@ -2,7 +2,7 @@
 //! cargo feature `review`.
 //!
 //! A batch passes only if its items are exactly the signatures of payloads whose whole effect is
-//! charged. [`Reviewer::review`] is the call, and `docs/reference/wallet-review.md` has the cases.
+//! charged. [`Reviewer::review`] is the call, and `docs/reference/wallet-server.md` has the cases.
 
 mod keys;
 mod payloads;

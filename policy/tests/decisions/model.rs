@@ -1,5 +1,5 @@
 //! Runs seeded policies, policy changes and requests through this crate and through the Lean model;
-//! see docs/internals/model-comparison.md.
+//! see docs/internals/policy-model.md.
 
 mod budget;
 mod case;
