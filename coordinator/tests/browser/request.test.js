@@ -118,7 +118,9 @@ test("the request page", { timeout: 600_000, skip: !process.env.QUORATE_ANVIL },
     await cluster.as("carol", `reject ${id} --yes`);
     await show(id);
     await reaches("Refused");
-    assert.match(await alice.page.innerText(".ending"), /^carol rejected it\. .* It is safe to pay again/);
+    const ending = await alice.page.innerText(".ending");
+    assert.match(ending, /^carol rejected it\. .* If nobody has paid this in another way, it is safe to pay again/);
+    assert.ok(ending.endsWith(`use the reference test-${cluster.payments}-2.`), ending);
     assert.equal((await status(id)).attempts.length, 0);
     await inspect("request-refused");
   });
@@ -201,6 +203,17 @@ test("the request page", { timeout: 600_000, skip: !process.env.QUORATE_ANVIL },
     await alice.sees("balance is too low");
     assert.match(await alice.page.innerText("#problem"), /has 0\.01 ETH left and needs 0\.02 ETH/);
     await inspect("request-no-funds");
+  });
+
+  await t.test("a held payment whose budget becomes a hard cap can only be rejected", async () => {
+    await send("0.9 ETH", LOOKALIKE);
+    const held = await send("0.3 ETH", LOOKALIKE);
+    await cluster.changePolicy((text) => text.replace(/(id = "petty-cash"[^]*?)above = .*\n/, "$1"));
+    await until(async () => (await status(held)).reasons.length === 1);
+    await show(held);
+    await alice.sees("It can no longer be approved");
+    assert.deepEqual([await alice.page.locator("#approve").count(), await alice.page.locator("#reject").count()], [0, 1]);
+    await inspect("request-unapprovable");
   });
 
   assert.deepEqual([...alice.faults, ...bob.faults], []);

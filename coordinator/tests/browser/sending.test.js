@@ -15,14 +15,14 @@ const BACKEND = "--initiator backend --initiator-key c/client/initiator.key";
 const ALICE = "--initiator alice --initiator-key c/people/alice.key";
 
 /** @param {string} label @param {string} to */
-const listed = (label, to) => `
+const listed = (label, to, usableAfter = "2025-01-01T00:00:00Z") => `
 [[address]]
 label = "${label}"
 chain = "ethereum:31337"
 to = "${to}"
 assets = ["native"]
 added = "2025-01-01T00:00:00Z"
-usable_after = "2025-01-01T00:00:00Z"
+usable_after = "${usableAfter}"
 `;
 
 const RULES = `
@@ -61,7 +61,7 @@ test("sending", { timeout: 450_000, skip: !process.env.QUORATE_ANVIL }, async (t
   const alice = await Person.at(browser, http);
   const { page } = alice;
   const withAlice = await alice.makePasskey("alice");
-  await cluster.changePolicy((text) => withAlice(text) + RULES + listed("Twin", account("41")));
+  await cluster.changePolicy((text) => withAlice(text) + RULES + listed("Twin", account("41")) + listed("Newcomer", account("43"), "2099-01-01T00:00:00Z"));
   for (const [label, address] of [[NAME, SUPPLIER], ["twin", account("42")]]) {
     await cluster.run(`address add ${address} --list suppliers --yes --person carol --credential key --signing-key c/people/carol.key`, `--label=${label}`);
   }
@@ -210,6 +210,13 @@ test("sending", { timeout: 450_000, skip: !process.env.QUORATE_ANVIL }, async (t
     await alice.sees(SUPPLIER);
     await confirm();
     assert.equal(await milliether(SUPPLIER), before + 100n);
+  });
+
+  await t.test("a name is no recipient for another asset, or during its cool-off", async () => {
+    for (const [symbol, recipient] of [["USDC", NAME], ["USDC", "Twin"], ["ETH", "Newcomer"]]) {
+      await review(symbol, { amount: "1", recipient });
+      await isStopped("who can receive this asset on this network now");
+    }
   });
 
   await t.test("a token's payment link pays its recipient, in that token and amount only", async () => {

@@ -2,7 +2,8 @@
 //!
 //! Otherwise it would be paid when the budget refills, perhaps while its approver checks the
 //! address. A held payment is evaluated as if that budget had nothing left, so the budget's
-//! approvals end the hold. The nodes know nothing of it.
+//! approvals end the hold. If a later policy takes them from the budget, the payment can only be
+//! rejected. The nodes know nothing of the hold.
 //!
 //! The request's stored reasons are the only record. They name the budgets whose approvals it
 //! *awaits* and the ones that hold it, and every evaluation reads them in its own transaction.
@@ -44,6 +45,13 @@ pub fn is_hold(reason: &v1::Reason) -> bool {
 pub fn awaits_budget_approval(document: &Document, reason: &v1::Reason) -> bool {
     reason.code == Code::ApprovalsMissing.as_str()
         && document.budgets().iter().any(|budget| budget.id().as_str() == reason.rule)
+}
+
+/// Returns whether an id names a budget that is a hard cap, or has only a delay.
+#[must_use]
+pub fn takes_no_approvals(document: &Document, id: &str) -> bool {
+    let budget = document.budgets().iter().find(|budget| budget.id().as_str() == id);
+    budget.is_some_and(|budget| budget.is_hard_cap() || budget.is_lifted_by_waiting())
 }
 
 /// The budgets that a request may not use in one evaluation.
@@ -92,9 +100,23 @@ impl<'a> Hold<'a> {
 
     /// Replaces the reasons that promise a refill with the hold, which comes first.
     pub(super) fn record(&self, decision: &mut Decision) {
-        let (Some(message), Decision::Wait(reasons, _)) = (&self.message, decision) else {
+        let Some(message) = &self.message else { return };
+
+        // The policy would let it go on after a delay, or ask for approvals that cannot help.
+        if let Some(budget) = self.budgets.iter().find(|id| takes_no_approvals(self.document, id))
+            && !matches!(decision, Decision::Deny(_))
+        {
+            let reason = v1::Reason {
+                code: RECIPIENT_WARNING.to_owned(),
+                rule: (*budget).to_owned(),
+                message: message.clone(),
+                remedy: "it can no longer be approved under this budget, so reject it".to_owned(),
+            };
+            *decision = Decision::Wait(vec![reason], v1::Needs::default());
             return;
-        };
+        }
+
+        let Decision::Wait(reasons, _) = decision else { return };
         for reason in reasons.iter_mut() {
             if is_limit(reason) && self.budgets.contains(reason.rule.as_str()) {
                 RECIPIENT_WARNING.clone_into(&mut reason.code);
@@ -118,9 +140,10 @@ pub(crate) fn keep_record(policy: Option<Arc<Installed>>, evaluator: Judge) -> J
         {
             for stored in case.reasons {
                 let is_same = |new: &v1::Reason| new.code == stored.code && new.rule == stored.rule;
-                let is_awaited = policy
-                    .as_ref()
-                    .is_some_and(|policy| awaits_budget_approval(policy.document(), stored));
+                let is_awaited = policy.as_ref().is_some_and(|policy| {
+                    awaits_budget_approval(policy.document(), stored)
+                        && !takes_no_approvals(policy.document(), &stored.rule)
+                });
                 if (is_hold(stored) || is_awaited) && !reasons.iter().any(is_same) {
                     reasons.push(stored.clone());
                 }

@@ -164,8 +164,9 @@ impl TransferRecord {
         let mut reasons = self.blocking_status().reasons.clone();
         let can_never_pay = self.state == TransferState::Void && self.is_closed();
         for reason in &mut reasons {
-            // The remedy for a missing approval suggests no new request.
-            if !can_never_pay && !reason.code.starts_with("approval") {
+            // The remedies for a missing approval and for a hold suggest no new request.
+            let is_safe = reason.code.starts_with("approval") || reason.code == "recipient_warning";
+            if !can_never_pay && !is_safe {
                 reason.remedy.clear();
             }
         }

@@ -1,6 +1,8 @@
 //! A payment that has waited for a budget's approvals and has a recipient warning needs them, also
 //! after the budget has refilled.
 
+use std::time::Duration;
+
 use quorate_policy::{
     chain::Address,
     intent::Intent,
@@ -76,6 +78,7 @@ async fn only_an_approval_ends_the_hold_of_a_payment_with_a_recipient_warning() 
     let ready = client.send_several(3).await;
     let held = client.send_to(3, OFF_CURVE, "").await;
     assert_eq!(codes(&held.reasons), [HELD, "approvals_missing"]);
+    assert_eq!(held.reasons[0].remedy, "check the recipient, then have it approved or reject it");
     let raw = client.submit_raw(4, OFF_CURVE).await;
     assert_eq!(codes(&raw.reasons), [HELD, "approvals_missing"]);
     let warned_later = client.send_to(5, lookalike(), "").await;
@@ -115,4 +118,33 @@ async fn only_an_approval_ends_the_hold_of_a_payment_with_a_recipient_warning() 
     client.requests().freeze(v1::OrderRequest { statements }).await.expect("freezes");
     client.until_reason(&held, "frozen").await;
     assert_eq!(codes(&client.get(&held).await.reasons), ["frozen", HELD, "approvals_missing"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_held_payment_must_be_rejected_once_its_budget_takes_no_approvals() {
+    for above in ["", "above = { delay = \"1s\" }\n"] {
+        let (cluster, running) = start("");
+        let text = with_budget(&cluster, &[THREE_PAYMENTS, ABOVE]);
+        let policy = cluster.install(&running, text, 1).await;
+        let _nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+        let client = Client::new(&cluster, &running, policy).await;
+        client.send_several(3).await;
+        let held = client.send_to(3, OFF_CURVE, "").await;
+
+        // The delay has then passed when the second version takes effect.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let version = format!("version = 2\nprev_hash = \"{policy}\"");
+        let text = with_budget(&cluster, &[THREE_PAYMENTS, above]);
+        cluster.install(&running, text.replacen("version = 1", &version, 1), 2).await;
+
+        let deadline = Deadline::start();
+        let mut status = client.get(&held).await;
+        while codes(&status.reasons) != [HELD] {
+            deadline.pause(&format!("more than the hold: {status:?}")).await;
+            status = client.get(&held).await;
+        }
+        assert_eq!(status.state, "waiting");
+        let remedy = "it can no longer be approved under this budget, so reject it";
+        assert_eq!(status.reasons[0].remedy, remedy);
+    }
 }

@@ -62,6 +62,12 @@ pub(super) fn is_safe_to_pay_again(transfer: &v1::TransferStatus) -> bool {
     transfer.is(TransferState::Void) && transfer.vouched_by == "nodes"
 }
 
+/// Returns the reference under which to pay an unpaid transfer again. It is always the same, so a
+/// person who follows the advice twice pays once.
+pub(super) fn next_reference(transfer: &v1::TransferStatus) -> String {
+    format!("{}-2", transfer.idempotency_key)
+}
+
 /// Returns the problem in the relayer's report, if that keeps it from sending the transfer.
 pub(super) fn obstacle(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
     let is_open = matches!(

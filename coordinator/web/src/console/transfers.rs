@@ -87,12 +87,12 @@ fn invalid_amount(field: &str, error: &UnitError) -> Problem {
 
 async fn read_transfer(visit: &Visit, draft: &Draft) -> Result<Prepared, Problem> {
     let document = visit.document();
-    let Draft { wallet, amount, fee_cap, memo, .. } = draft;
+    let Draft { wallet, amount, fee_cap, .. } = draft;
     WrittenAmount::check_typed(amount).map_err(|error| invalid_amount("amount", &error))?;
     WrittenAmount::check_typed(fee_cap).map_err(|error| invalid_amount("fee_cap", &error))?;
 
     let source = display::wallet(document, wallet).ok_or_else(|| invalid_as("wallet.changed"))?;
-    let pasted = recipient::read(visit, source.chain, &draft.recipient, memo).await?;
+    let pasted = recipient::read(visit, source.chain, draft).await?;
     let prepared = pasted_recipient(document, wallet, amount, &pasted)
         .and_then(|to| prepare::prepare(document, wallet, amount, &to.to_string(), fee_cap));
     prepared.map_err(|error| match error {

@@ -60,7 +60,7 @@ impl ExistingTransfer {
     /// always the same, so that whoever follows the advice twice finds the first payment.
     pub(super) fn next_reference(&self) -> Option<String> {
         let is_unpaid = transfer_status::is_safe_to_pay_again(&self.status);
-        is_unpaid.then(|| format!("{}-2", self.status.idempotency_key))
+        is_unpaid.then(|| transfer_status::next_reference(&self.status))
     }
 
     /// Returns whether a restored coordinator holds it until its initiator sends it again.

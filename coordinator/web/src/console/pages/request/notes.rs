@@ -21,7 +21,7 @@ pub(in crate::console::pages) struct Note {
     pub(in crate::console::pages) kind: &'static str,
     pub(in crate::console::pages) tone: Tone,
     pub(in crate::console::pages) title: String,
-    pub(in crate::console::pages) text: &'static str,
+    pub(in crate::console::pages) text: String,
     /// The time with which the text ends.
     pub(in crate::console::pages) time: Option<Time>,
 }
@@ -29,7 +29,13 @@ pub(in crate::console::pages) struct Note {
 impl Note {
     pub(super) fn shortfall(t: Text) -> Self {
         let title = t.say("request.shortfall").to_owned();
-        Self { kind: "shortfall unverified", tone: Tone::Wait, title, text: "", time: None }
+        Self {
+            kind: "shortfall unverified",
+            tone: Tone::Wait,
+            title,
+            text: String::new(),
+            time: None,
+        }
     }
 
     /// Says whether and when a payment that exceeds a budget goes on by itself.
@@ -43,7 +49,19 @@ impl Note {
         let document = visit.document();
         let reasons = &record.status.reasons;
         let exceeded = Vec::from_iter(bounds.iter().filter(|bound| bound.is_exceeded));
-        let note = |tone, title, text| Self { kind: "budget-note", tone, title, text, time: None };
+        let note = |tone, title, text: &str| Self {
+            kind: "budget-note",
+            tone,
+            title,
+            text: text.to_owned(),
+            time: None,
+        };
+
+        let mut holds = reasons.iter().filter(|reason| hold::is_hold(reason));
+        if holds.any(|reason| hold::takes_no_approvals(document, &reason.rule)) {
+            let title = t.say("budget.unapprovable").to_owned();
+            return Some(note(Tone::Bad, title, t.say("budget.unapprovable_lead")));
+        }
 
         if let Some(bound) = exceeded.iter().find(|bound| budgets::never_fits(bound)) {
             let title = t.one("budget.exceeds", &bound.budget);
@@ -101,7 +119,13 @@ impl Note {
         closing: &TransferClosing,
     ) -> Option<Self> {
         let rejection = rejecter(document, record).map(|name| t.one("request.rejected_by", name));
-        let note = |tone, title, text| Self { kind: "ending", tone, title, text, time: None };
+        let note = |tone, title, text: &str| Self {
+            kind: "ending",
+            tone,
+            title,
+            text: text.to_owned(),
+            time: None,
+        };
         let Some(transfer) = transfer else {
             return Some(note(Tone::Calm, rejection?, ""));
         };
@@ -112,7 +136,8 @@ impl Note {
         if transfer.is(TransferState::Final) {
             Some(note(Tone::Wait, rejection?, t.say("request.paid_anyway")))
         } else if is_closed_unpaid {
-            Some(note(Tone::Calm, rejection.unwrap_or_default(), t.say("request.safe")))
+            let text = t.one("request.safe", transfer_status::next_reference(transfer));
+            Some(note(Tone::Calm, rejection.unwrap_or_default(), &text))
         } else if is_stopped {
             let title = rejection.unwrap_or_else(|| t.say("request.stopped").to_owned());
             Some(note(Tone::Bad, title, t.say("request.can_still_pay")))
