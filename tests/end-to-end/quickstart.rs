@@ -272,6 +272,17 @@ fn the_first_approved_payment_takes_at_most_ten_commands() {
 }
 
 #[test]
+fn the_readme_shows_the_first_payment_as_the_page_does() {
+    let readme = include_str!("../../README.md").replace("\\\n", "");
+    let (_, transcript) = readme.split_once("```console\n").expect("a transcript");
+    let section = section_text(FIRST_PAYMENT);
+    for line in transcript.lines().take_while(|line| *line != "```") {
+        let shown = line.trim_start_matches("$ ");
+        assert!(section.lines().any(|checked| checked == shown), "{line}");
+    }
+}
+
+#[test]
 fn the_quick_start_works_as_written() {
     let mut user = GuideUser::new();
     user.follow(1);

@@ -177,3 +177,14 @@ fn runbook_blocks_have_no_rehearsal_code() {
         }
     }
 }
+
+/// The core's README is compiled and run as a doctest.
+#[test]
+fn the_readme_shows_the_whole_program_of_the_core() {
+    let program = |page: &str| {
+        let text = fs::read_to_string(repository().join(page)).expect("a page");
+        let mut blocks = text.split("```");
+        blocks.find(|block| block.starts_with("rust\n")).expect("a program").to_owned()
+    };
+    assert_eq!(program("README.md"), program("mpc-core/README.md"));
+}

@@ -1,7 +1,7 @@
 //! Three members generate a 2-of-3 ECDSA key, and two of them sign: `cargo run -p quickstart`.
 //!
 //! `cargo run -p quickstart -- tour` runs the other examples of the manual's Library part.
-//! `.ci/manual.sh` copies the lines between `ANCHOR` comments into the README and the manual.
+//! `.ci/manual.sh` copies the lines between `ANCHOR` comments into the manual.
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
 mod members;

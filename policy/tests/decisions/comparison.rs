@@ -9,7 +9,7 @@ use quorate_policy::draft::successor;
 use quorate_policy::governance::Change;
 use quorate_testkit::edit::EditText as _;
 
-use crate::decisions::support::{address, document, parse, place, public, wallet};
+use crate::decisions::support::{address, document, parse, place, wallet};
 
 const FULL: &str = include_str!("../data/full.toml");
 const LISTED: &str = "2026-11-20T00:00:00Z";
