@@ -86,6 +86,7 @@ fn an_invalid_setting_is_named() {
 fn the_settings_in_the_manual_are_valid() {
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/wallet-server.md");
     let page = std::fs::read_to_string(page).unwrap();
-    let settings = page.split("```").find_map(|block| block.strip_prefix("toml")).unwrap();
+    let (_, review) = page.split_once("\n## The review\n").unwrap();
+    let settings = review.split("```").find_map(|block| block.strip_prefix("toml")).unwrap();
     assert_eq!(reviewer(settings).unwrap().limits()[1].amount, 2_000_000_000);
 }
