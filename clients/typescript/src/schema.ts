@@ -1276,6 +1276,7 @@ export interface components {
             initiator: string;
             note: string;
             state: components["schemas"]["RequestState"];
+            status?: components["schemas"]["PaymentStatusName"];
             /** @description Empty if it does not decode. */
             transfers: components["schemas"]["Transfer"][];
             /** Format: int64 */
@@ -1290,6 +1291,11 @@ export interface components {
             /** @description Left out on the last page. */
             next_cursor?: string;
         };
+        /**
+         * @description What has become of a payment. Only `paid` means paid; a raw request ends at `signed`. A transfer's request is `released` also if the transfer was stopped and never paid.
+         * @enum {string}
+         */
+        PaymentStatusName: "waiting" | "approved" | "queued" | "being_signed" | "signed" | "sent" | "confirming" | "paid" | "needs_checking" | "signing_failed" | "failed" | "refused" | "expired" | "cancelled" | "not_paid";
         /** @description One request of a payment: the original, a fee bump or a cancellation. */
         PaymentVersion: {
             /** @description The earlier version whose approvals this one inherited. */
@@ -2589,8 +2595,10 @@ export interface operations {
     searchPayments: {
         parameters: {
             query?: {
-                /** @description Whole words of the note, idempotency key or initiator; or the first 8 or more digits of an id; or a recipient. */
+                /** @description Words of the note, idempotency key or initiator, each whole or its first 3 or more characters; or the first 8 or more digits of an id; or a transaction hash; or a recipient, its first 6 or last 4 or more characters, or both ends around `...`. */
                 text?: string;
+                /** @description Only those with this status. */
+                status?: components["schemas"]["PaymentStatusName"];
                 /** @description Only those in this state. */
                 state?: components["schemas"]["RequestState"];
                 /** @description Only those of this wallet. */

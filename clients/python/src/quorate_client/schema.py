@@ -408,6 +408,33 @@ class OrderKey(BaseModel):
     stage: Annotated[str, Field(description="From `queued` to `done` or `failed`.")]
 
 
+PaymentStatusName = TypeAliasType(
+    "PaymentStatusName",
+    Annotated[
+        Literal[
+            "waiting",
+            "approved",
+            "queued",
+            "being_signed",
+            "signed",
+            "sent",
+            "confirming",
+            "paid",
+            "needs_checking",
+            "signing_failed",
+            "failed",
+            "refused",
+            "expired",
+            "cancelled",
+            "not_paid",
+        ],
+        Field(
+            description="What has become of a payment. Only `paid` means paid; a raw request ends at `signed`. A transfer's request is `released` also if the transfer was stopped and never paid."
+        ),
+    ],
+)
+
+
 class PolicyState(BaseModel):
     """
     The policy that a node or the coordinator follows.
@@ -1519,6 +1546,7 @@ class Payment(BaseModel):
     initiator: str
     note: str
     state: RequestState
+    status: PaymentStatusName | None = None
     transfers: Annotated[List[Transfer], Field(description="Empty if it does not decode.")]
     updated_ms: Annotated[int, Field(ge=0)]
     versions: Annotated[
