@@ -44,7 +44,18 @@ const CERT: &[Section] = &[
 const POLICY: &[Section] = &[
     (
         "Editing",
-        &["show", "edit", "upgrade", "acknowledgements", "hours", "import-abi", "blocklist"],
+        &[
+            "show",
+            "edit",
+            "upgrade",
+            "acknowledgements",
+            "threshold",
+            "budget",
+            "price",
+            "hours",
+            "import-abi",
+            "blocklist",
+        ],
     ),
     ("Checking", &["lint", "explain", "try", "test", "eval"]),
     ("Signing with files", &["sign", "activate"]),

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use prost::bytes::Bytes;
 use quorate_policy::{
     chain::Address,
     intent::Intent,
@@ -23,6 +24,8 @@ use crate::service::{
 };
 
 const HELD: &str = "recipient_warning";
+/// A budget that only delays needs a hard cap beside it.
+const CAP: &str = "[[budget]]\nid = \"cap\"\nmax = \"1 SOL\"\nwindow = \"24h\"\n";
 const PAYEE: Address = Address::from_bytes([9; 32]);
 const OFF_CURVE: Address = Address::from_bytes([2; 32]);
 
@@ -134,7 +137,7 @@ async fn a_held_payment_must_be_rejected_once_its_budget_takes_no_approvals() {
         // The delay has then passed when the second version takes effect.
         tokio::time::sleep(Duration::from_secs(1)).await;
         let version = format!("version = 2\nprev_hash = \"{policy}\"");
-        let text = with_budget(&cluster, &[THREE_PAYMENTS, above]);
+        let text = with_budget(&cluster, &[THREE_PAYMENTS, above, CAP]);
         cluster.install(&running, text.replacen("version = 1", &version, 1), 2).await;
 
         let deadline = Deadline::start();
@@ -147,4 +150,27 @@ async fn a_held_payment_must_be_rejected_once_its_budget_takes_no_approvals() {
         let remedy = "it can no longer be approved under this budget, so reject it";
         assert_eq!(status.reasons[0].remedy, remedy);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_held_payment_that_cannot_be_approved_uses_no_other_budget() {
+    let (cluster, running) = start("");
+    let text = with_budget(&cluster, &[THREE_PAYMENTS, ABOVE, CAP]);
+    let policy = cluster.install(&running, text, 1).await;
+    let _nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    client.send_several(3).await;
+    let held = client.send_to(3, OFF_CURVE, "").await;
+
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let version = format!("version = 2\nprev_hash = \"{policy}\"");
+    let text = with_budget(&cluster, &[THREE_PAYMENTS, "above = { delay = \"1s\" }\n", CAP]);
+    cluster.install(&running, text.replacen("version = 1", &version, 1), 2).await;
+    let deadline = Deadline::start();
+    while codes(&client.get(&held).await.reasons) != [HELD] {
+        deadline.pause("more than the hold").await;
+    }
+
+    let budgets = client.budgets(&Bytes::new()).await;
+    assert_eq!(budgets[0].used, "3", "{budgets:?}");
 }

@@ -31,6 +31,10 @@ fn path(text: &str) -> DerivationPath {
     text.parse().unwrap()
 }
 
+/// The decoders of PSBTs belong to the process. While one test waits for a decoder that another
+/// holds, its paused clock would run on to the callback's deadline.
+static DECODING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 /// Gives members 2 and 3 this callback. Member 1 is hostile, and approves everything.
 async fn require<F>(
     cluster: &mut Cluster,
@@ -248,6 +252,7 @@ fn assert_valid(psbt: &Psbt, transaction: &Transaction) {
 
 #[tokio::test(start_paused = true)]
 async fn a_psbt_is_signed_for_its_own_coins() {
+    let _turn = DECODING.lock().await;
     for name in [ECDSA, TAPROOT] {
         let mut cluster = Cluster::new().await;
         let hostile = cluster.host(1);
@@ -285,6 +290,7 @@ async fn a_psbt_is_signed_for_its_own_coins() {
 
 #[tokio::test(start_paused = true)]
 async fn only_change_that_a_recovery_finds_is_no_payment() {
+    let _turn = DECODING.lock().await;
     let mut cluster = Cluster::new().await;
     let host = cluster.host(1);
     let key = host.key(ECDSA).unwrap();

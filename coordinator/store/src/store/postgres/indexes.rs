@@ -69,9 +69,11 @@ fn connect_and_build(address: &Address) -> Result<(), StoreError> {
 /// Each statement stands alone, and no lock outlives one, so a pooler may switch connections.
 fn build_missing(connection: &Connection) -> Result<(), CallError> {
     let query = "SELECT EXISTS (SELECT FROM pg_stat_progress_create_index WHERE datname = current_database())";
-    while let Some(Index { name, definition }) = first_missing(connection)? {
+    loop {
+        // In the other order, a build that ends between the two queries would be dropped.
         let is_building: bool =
             connection.call(async |client| client.query_typed_one(query, &[]).await?.try_get(0))?;
+        let Some(Index { name, definition }) = first_missing(connection)? else { return Ok(()) };
         if is_building {
             thread::sleep(PAUSE);
             continue;
@@ -80,9 +82,8 @@ fn build_missing(connection: &Connection) -> Result<(), CallError> {
         log::info!(index = name, "building a search index");
         // An interrupted build leaves an invalid index.
         run(connection, &format!("DROP INDEX CONCURRENTLY IF EXISTS {name}"))?;
-        run(connection, &format!("CREATE INDEX CONCURRENTLY {name} {definition}"))?;
+        run(connection, &format!("CREATE INDEX CONCURRENTLY IF NOT EXISTS {name} {definition}"))?;
     }
-    Ok(())
 }
 
 fn run(connection: &Connection, statement: &str) -> Result<(), CallError> {
