@@ -162,8 +162,8 @@ pub(super) async fn payments_are_found_by_every_search_field(backend: &impl Back
     store.advance(id(0), release(200)).await.expect("stored");
     let token = Some(Asset::SplMint(MINT));
     let address = payee(11).to_string();
-    let start = &address[..6];
-    let end = &address[address.len() - 4..];
+    let start = address.split_at(6).0;
+    let end = address.split_at(address.len() - 4).1;
     let cases: Vec<(Search, &[u32])> = vec![
         (text("mie apr"), &[3]),
         (text("mi"), &[]),
@@ -171,7 +171,7 @@ pub(super) async fn payments_are_found_by_every_search_field(backend: &impl Back
         (text("solana"), &[]),
         (text(&start.to_lowercase()), &[2, 1]),
         (text(end), &[2, 1]),
-        (text(&format!("{}…{end}", &address[..4])), &[2, 1]),
+        (text(&format!("{}…{end}", address.split_at(4).0)), &[2, 1]),
         (text(&format!("zzzz...{end}")), &[]),
         (text("%...%%%%"), &[]),
         (asking(|s| s.status = PaymentStatus::parse("signed")), &[0]),
@@ -421,7 +421,7 @@ async fn payments_indexed_before_an_upgrade_are_found_by_part_of_an_address() {
 
     let address = payee(10).to_string();
     let store = backend.open();
-    for part in [&address[..6], &address[address.len() - 4..]] {
+    for part in [address.split_at(6).0, address.split_at(address.len() - 4).1] {
         assert_eq!(pages(&store, text(part)).await.0, [0]);
     }
     assert_eq!(store.ended_proposals(0).await, Ok(vec![]));

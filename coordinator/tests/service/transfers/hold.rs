@@ -33,7 +33,8 @@ const OFF_CURVE: Address = Address::from_bytes([2; 32]);
 fn lookalike() -> Address {
     let genuine = PAYEE.to_string();
     let candidates = ('a'..='k').map(|middle| {
-        Address::parse(&format!("{}{middle}{}", &genuine[..20], &genuine[21..])).expect("valid")
+        Address::parse(&format!("{}{middle}{}", genuine.split_at(20).0, genuine.split_at(21).1))
+            .expect("valid")
     });
     let is_unsuspicious = |address: &Address| {
         KnownAddresses::new(&[*address]).warning(Payee::of_transfer(*address)).is_none()

@@ -340,13 +340,13 @@ async fn a19_no_relay_can_make_honest_nodes_ban_each_other() {
             _ => vec![piece],
         }
     });
-    // Repeatedly spend all available entries.
-    for round in 0..2_000 {
+    // Full pools cause no more frames, so the demand grows until the relay has seen enough.
+    for round in 0..2_000_u32 {
         if round >= 40 && count.load(Ordering::SeqCst) > 46 {
             break;
         }
         for set in [[1, 2], [1, 3], [2, 3]] {
-            let call = v1::FillPool { signers: set.to_vec(), count: 4 };
+            let call = v1::FillPool { signers: set.to_vec(), count: 4 + round / 40 * 4 };
             let leader = usize::try_from(set[0] - 1).unwrap();
             cluster.call(leader, Call::FillPool(call)).await.unwrap();
         }

@@ -178,7 +178,8 @@ impl Governance {
             let consents = by_subject.remove(&proposal.id).unwrap_or_default();
             match (addition, policy.as_ref()) {
                 (None, policy) => {
-                    all.push(policy_collection(&self.cluster, policy, proposal, pending, &consents))
+                    let cluster = &self.cluster;
+                    all.push(policy_collection(cluster, policy, proposal, pending, &consents));
                 }
                 (Some(addition), Some(policy)) => {
                     all.extend(addition_collection(policy, proposal, addition, &consents));
