@@ -82,24 +82,30 @@ pub(crate) fn judge(
         let hold = Hold::new(policy.document(), case, recipients);
         let is_held =
             |counter: &LimitCounter| hold.as_ref().is_some_and(|hold| hold.covers(counter));
+        let record_hold = |judgement: &mut Judgement| {
+            if let Some(hold) = &hold {
+                hold.record(&mut judgement.decision);
+            }
+        };
 
         let evaluate_with_queue = |queue: Option<(&BudgetQueue, RequestId)>| {
             let mut charges = Charges::new();
-            let judgement = missing_nodes::judge(kind, stage, &nodes, |nodes| {
+            let mut judgement = missing_nodes::judge(kind, stage, &nodes, |nodes| {
                 let planner = QuotaPlanner::new(case, nodes).with_queue(queue).with_hold(&is_held);
                 let judgement = evaluation.run(case, nodes, &planner);
                 charges = planner.into_charges();
                 judgement
             });
+            // The queue must not take a held payment for a ready one.
+            record_hold(&mut judgement);
             (judgement, charges)
         };
         let mut judgement = match &queue {
             Some(queue) => queue.judge(case, evaluate_with_queue),
             None => evaluate_with_queue(None).0,
         };
-        if let Some(hold) = &hold {
-            hold.record(&mut judgement.decision);
-        }
+        // The queue can have turned a denial into a wait.
+        record_hold(&mut judgement);
         judgement
     })
 }

@@ -160,7 +160,12 @@ async fn a_held_payment_that_cannot_be_approved_uses_no_other_budget() {
     let policy = cluster.install(&running, text, 1).await;
     let _nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
     let client = Client::new(&cluster, &running, policy).await;
+    let used_of_cap = async || {
+        let mut budgets = client.budgets(&Bytes::new()).await.into_iter();
+        budgets.find(|budget| budget.budget == "cap").expect("listed").used
+    };
     client.send_several(3).await;
+    let used_by_three = used_of_cap().await;
     let held = client.send_to(3, OFF_CURVE, "").await;
 
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -172,6 +177,5 @@ async fn a_held_payment_that_cannot_be_approved_uses_no_other_budget() {
         deadline.pause("more than the hold").await;
     }
 
-    let budgets = client.budgets(&Bytes::new()).await;
-    assert_eq!(budgets[0].used, "3", "{budgets:?}");
+    assert_eq!(used_of_cap().await, used_by_three);
 }
