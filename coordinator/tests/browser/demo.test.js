@@ -68,7 +68,7 @@ test("a newcomer opens the address, makes a passkey, approves the payment and se
   await carol.inspect("request-chinese");
   await carol.press("拒绝");
   await carol.press("使用通行密钥拒绝");
-  await carol.sees("已有人拒绝");
+  await carol.sees("carol 已拒绝此请求");
   await carol.open("待办");
   await carol.sees("全部处理完毕");
   await carol.inspect("inbox-empty-chinese");

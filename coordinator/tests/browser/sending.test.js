@@ -95,6 +95,8 @@ test("sending", { timeout: 450_000, skip: !process.env.QUORATE_ANVIL }, async (t
   /** Inspects a page in both languages. @param {string} name @param {() => Promise<unknown>} show */
   async function inspect(name, show) {
     for (const value of ["zh-Hans", "en"]) {
+      // An open page reloads when its language changes, which would abort the next navigation.
+      await page.goto("about:blank");
       await page.context().addCookies([{ name: "quorate-language", value, url: http }]);
       await show();
       await alice.inspect(`${name}-${value}`);
