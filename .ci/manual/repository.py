@@ -64,7 +64,7 @@ def relative(page: str, target: str) -> str:
 @cache
 def chapters() -> dict[str, str]:
     """Maps each file that a SUMMARY.md lists to its book."""
-    found = {}
+    found: dict[str, str] = {}
     for book in (MANUAL, AUDITORS):
         summary = f"{book}/SUMMARY.md"
         links = LINK_OR_CODE.finditer(read(summary))
