@@ -5,7 +5,7 @@
 use quorate_policy::document::address_book::record::Addition;
 use serde::{Deserialize, Serialize};
 
-/// What a proposal is about, in enough detail for a title.
+/// The subject of a proposal, in enough detail for a title.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Topic {
@@ -84,7 +84,7 @@ pub struct Ended {
     pub at_ms: u64,
 }
 
-/// What is known of a proposal.
+/// The state of a proposal.
 #[derive(Clone, Debug)]
 pub enum ProposalState {
     Open,

@@ -1,4 +1,4 @@
-//! What an edit leaves open, as values, so that the console can word it for its readers.
+//! The warnings about an edit, as values, so that the console can translate them.
 
 use std::fmt;
 

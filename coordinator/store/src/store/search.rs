@@ -144,7 +144,7 @@ pub struct Payment {
     pub id: RequestId,
     /// State of the request.
     pub state: State,
-    /// What has become of the payment.
+    /// Status of the payment.
     pub status: PaymentStatus,
     /// Wallet of the intent.
     pub wallet: String,

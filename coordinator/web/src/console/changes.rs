@@ -34,7 +34,7 @@ pub(super) struct Entry {
     pub(super) direction: Mark,
     /// An everyday change in words.
     pub(super) sentence: Option<String>,
-    /// Whatever the sentence does not say.
+    /// The changed fields that the sentence leaves out.
     pub(super) fields: Vec<Field>,
 }
 

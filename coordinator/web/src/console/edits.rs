@@ -101,7 +101,7 @@ fn base_draft(visit: &Visit, plan: &Plan) -> Result<Draft, Problem> {
     Err(refuse(FailureCode::Conflict, message, "load the page again").field("base"))
 }
 
-/// What a request of the page leads to.
+/// The page's response: a view, or a redirect to the longer plan.
 enum Next {
     Show(View),
     /// The submitted change was accepted, and the plan has it.

@@ -67,7 +67,7 @@ fn ticket_purpose(person: &PersonId) -> String {
     format!("invitation/{person}")
 }
 
-/// What an invitation allows, and who issued it.
+/// The terms of an invitation, and its issuer.
 struct Terms {
     inviter: String,
     /// The inviter's passkey. The invitation is valid only as long as that is.

@@ -5,7 +5,7 @@
 
 use crate::{state::State, transfer_machine::TransferState};
 
-/// What has become of a payment. Every payment has exactly one status.
+/// The status of a payment. Every payment has exactly one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PaymentStatus {

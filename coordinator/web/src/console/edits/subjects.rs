@@ -1,4 +1,4 @@
-//! What each form can change, with its present value and the form's fields.
+//! The subjects of each form, with their present values and input fields.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -71,7 +71,7 @@ impl Topic {
 pub(super) struct Subject {
     pub(super) target: Target,
     pub(super) name: String,
-    /// What the policy says about it now.
+    /// Its present value in the policy.
     pub(super) current: String,
     pub(super) fields: Vec<Field>,
 }
