@@ -136,6 +136,7 @@ impl Fixture {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let [database, vault] =
             ["main", "vault"].map(|it| Database::sqlite(folder.path().join(it)));
+        let database = database.allow_single_disk();
         let secret = ServerSecret::from_bytes([1; 32].into());
         let keys = vec![MasterKey::from_bytes(1, [2; 32].into())];
         let storage = block_on(Storage::open_with_master_keys(database, vault, secret, keys));

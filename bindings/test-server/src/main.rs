@@ -58,6 +58,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let master_keys = vec![MasterKey::from_bytes(1, Zeroizing::new([1; 32]))];
     let [database, vault] =
         ["wallets.db", "vault.db"].map(|it| Database::sqlite(Path::new(folder).join(it)));
+    let database = database.allow_single_disk();
     let storage = Storage::open_with_master_keys(database, vault, secret, master_keys).await?;
 
     let exit_key = ExchangeKey::generate(&mut os_rng()).public();

@@ -15,7 +15,7 @@ use quorate_host::settings::{ConfigError, Reader};
 use quorate_io::{bounded, text};
 use quorate_keystore::{DEVICE_KINDS, Device, Places, UntrustedPath};
 use quorate_wallet_server::ServerConfig;
-use quorate_wallet_server::review::Reviewer;
+use quorate_wallet_server::review::ReviewerBuilder;
 use tracing::Level;
 
 pub(crate) use self::services::{DatabaseSettings, HookSettings};
@@ -39,7 +39,7 @@ pub(crate) struct Config {
     pub(crate) allow_copies: bool,
     pub(crate) log: Level,
     pub(crate) login: LoginSettings,
-    pub(crate) reviewer: Reviewer,
+    pub(crate) reviewer: ReviewerBuilder,
     pub(crate) events: WebhookSettings,
     pub(crate) hook: Option<HookSettings>,
     pub(crate) rates: Rates,

@@ -74,7 +74,8 @@ fn read_keys(Config { keys, .. }: &Config) -> Result<(ServerSecret, Vec<MasterKe
 }
 
 fn locate_database(config: &Config) -> Result<Database> {
-    let database = locate(&config.database)?;
+    // `durability::check` decides instead, because it knows which chains hold real funds.
+    let database = locate(&config.database)?.allow_single_disk();
     Ok(match &config.backup_folder {
         Some(folder) => database.with_backup_folder(folder),
         None => database,

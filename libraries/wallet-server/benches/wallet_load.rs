@@ -78,6 +78,7 @@ async fn open_storage(folder: &Path) -> Storage {
     let [database, vault] = STORES.map(|name| {
         postgres_url(name).map_or_else(|| Database::sqlite(folder.join(name)), Database::postgres)
     });
+    let database = database.allow_single_disk();
     let secret = ServerSecret::from_bytes([1; 32].into());
     let master_keys = vec![MasterKey::from_bytes(1, [2; 32].into())];
     Storage::open_with_master_keys(database, vault, secret, master_keys).await.unwrap()

@@ -58,10 +58,12 @@ async fn start_server(folder: &Path) -> Result<(String, IdentityPublic)> {
     let mut config = ServerConfig::default();
     config.recovery_delay = Duration::ZERO;
 
-    // A real backup folder is on a volume that outlives this machine.
+    // A real backend has this folder on a volume that outlives the machine, and so does not call
+    // `allow_single_disk`.
     let backups = folder.join("backups");
     std::fs::create_dir(&backups)?;
     let database = Database::sqlite(folder.join("wallets.db")).with_backup_folder(backups);
+    let database = database.allow_single_disk();
     let vault = Database::sqlite(folder.join("vault.db"));
     let storage = Storage::open_with_master_keys(database, vault, secret, master_keys).await?;
 

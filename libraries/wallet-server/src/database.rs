@@ -31,6 +31,7 @@ pub struct Database {
     connections: u8,
     tls: Option<Arc<ClientConfig>>,
     pub(crate) backup_folder: Option<PathBuf>,
+    pub(crate) allows_single_disk: bool,
 }
 
 #[derive(Clone)]
@@ -71,18 +72,26 @@ impl Database {
     }
 
     const fn at(location: Location, connections: u8) -> Self {
-        Self { location, connections, tls: None, backup_folder: None }
+        Self { location, connections, tls: None, backup_folder: None, allows_single_disk: false }
     }
 
     /// Keeps an encrypted copy of every wallet in an existing folder, for
-    /// [`Storage::restore`](crate::Storage::restore). No creation, refresh, recovery, revocation,
-    /// retirement, erasure or rewrap succeeds before the folder has it.
+    /// [`Storage::restore`](crate::Storage::restore). No creation, signature, refresh, recovery,
+    /// revocation, retirement, erasure or rewrap succeeds before the folder has it.
     ///
     /// Put the folder on a volume that outlives the database, and pass it wherever the database is
-    /// opened. **Without it or a synchronous standby, a lost disk loses users' funds.**
+    /// opened. A replica needs either this folder or a synchronous standby of PostgreSQL.
     #[must_use]
     pub fn with_backup_folder(self, folder: impl Into<PathBuf>) -> Self {
         Self { backup_folder: Some(folder.into()), ..self }
+    }
+
+    /// Lets a replica start without a backup folder or a synchronous standby, or with the folder on
+    /// the file system of the SQLite database. **One lost disk can then lose users' funds**, so use
+    /// this only for tests, or if the storage below the database replicates every write.
+    #[must_use]
+    pub fn allow_single_disk(self) -> Self {
+        Self { allows_single_disk: true, ..self }
     }
 
     /// Sets the size of the pool, at least 1. Default: 1 for SQLite, 8 for PostgreSQL.
@@ -95,6 +104,11 @@ impl Database {
     #[must_use]
     pub fn with_tls(self, tls: Arc<ClientConfig>) -> Self {
         Self { tls: Some(tls), ..self }
+    }
+
+    pub(crate) fn sqlite_file(&self) -> Option<PathBuf> {
+        let Location::Sqlite(path) = &self.location else { return None };
+        Some(path.clone())
     }
 
     /// Opens the SQLite file, or loads the connector, that all connections share. This blocks.

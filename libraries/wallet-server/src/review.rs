@@ -17,6 +17,7 @@ use quorate_policy::chain::{Asset, Chain};
 use quorate_policy::spending::AssetList;
 
 use self::payloads::Payload;
+pub use self::replaced::ReviewerBuilder;
 pub use self::settings::{AssetSettings, Limit, LimitSettings, ReviewSettings, SettingsError};
 pub use self::summary::{AssetTotal, PayloadSummary, TransferSummary, UncheckedParts};
 use crate::SigningBatch;
@@ -78,7 +79,7 @@ pub enum Refusal {
 
 impl Reviewer {
     /// The limits in the order of the settings, and then the
-    /// [replaced ones](Self::keep_replaced_limits).
+    /// [replaced ones](ReviewerBuilder::keep_replaced_limits).
     #[must_use]
     pub fn limits(&self) -> &[Limit] {
         &self.limits

@@ -61,6 +61,7 @@ struct StorageState {
     database: Pool,
     vault: Vault,
     backups: Option<Arc<BackupFolder>>,
+    allows_single_disk: bool,
     secret: ServerSecret,
     identity: IdentityKey,
     /// The master keys that the operator has passed, by id.

@@ -3,16 +3,18 @@
 use std::fs;
 use std::mem::replace;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use quorate_core::id::Purpose;
+use quorate_core::party::channel::{ChannelError, Decline};
 use quorate_core::party::remote::ServerRefusal;
 use quorate_core::party::wallet::WalletError;
 use quorate_core::party::{PartyError, RecordStore as _};
-use quorate_wallet_server::{ServerError, ServerSecret, Storage, ThawReport};
+use quorate_wallet_server::{
+    ServerConfig, ServerError, ServerSecret, Storage, ThawReport, WalletServer,
+};
 use tempfile::TempDir;
 
-use crate::cluster::{Cluster, LIMIT, SECRET, TestDatabase, master_keys};
+use crate::cluster::{Cluster, LIMIT, SECRET, TestDatabase, master_keys, open_storage};
 use crate::device::{Device, refusal};
 use crate::durability::fail_writes;
 use crate::revocation::{assert_revoked, copy_of, veto};
@@ -23,7 +25,12 @@ on_both_databases!(
     a_rotation_succeeds_only_once_the_folder_needs_no_earlier_key,
     devices_that_were_shut_out_stay_out,
     a_restore_keeps_charges_and_cancels_recoveries,
-    without_the_folder_a_wallet_signs_and_vetoes_and_keeps_its_share,
+    a_restore_keeps_every_idempotency_key_and_the_last_charge,
+    a_restore_gives_each_wallet_of_a_name_its_own_idempotency_keys,
+    no_signature_leaves_before_the_folder_has_its_charge,
+    a_torn_idempotency_key_is_repaired_and_a_damaged_one_is_refused,
+    a_default_replica_starts_only_with_a_backup_folder_elsewhere,
+    without_the_folder_a_wallet_vetoes_and_keeps_its_share,
     no_reply_shows_a_commit_that_the_folder_lacks,
     an_earlier_database_never_overwrites_the_folder,
     a_surviving_vault_detects_an_earlier_copy_of_the_folder,
@@ -37,11 +44,11 @@ on_both_databases!(
 );
 
 /// A backup folder on a volume that can be unmounted.
-struct Volume(TempDir);
+pub(crate) struct Volume(TempDir);
 
 impl Volume {
     /// Restarts the cluster with a new backup folder.
-    async fn attach(cluster: &mut Cluster) -> Self {
+    pub(crate) async fn attach(cluster: &mut Cluster) -> Self {
         let volume = Self(tempfile::tempdir().unwrap());
         fs::create_dir(volume.folder()).unwrap();
         cluster.backup_folder = Some(volume.folder());
@@ -57,6 +64,11 @@ impl Volume {
         self.folder().join(format!("{wallet}.wallet"))
     }
 
+    fn idempotency_files(&self) -> Vec<PathBuf> {
+        let files = fs::read_dir(self.folder()).unwrap().map(|entry| entry.unwrap().path());
+        files.filter(|file| file.extension() == Some("idempotency".as_ref())).collect()
+    }
+
     /// Leaves an empty mount point, until the result is called.
     fn unmount(&self) -> impl FnOnce() {
         let aside = self.0.path().join("unmounted");
@@ -70,11 +82,11 @@ impl Volume {
 
     /// Moves the cluster to empty databases, and to a copy of the folder as it is now, which the
     /// lost replicas cannot write.
-    fn lose_disk(&self, cluster: &mut Cluster) -> Self {
+    pub(crate) fn lose_disk(&self, cluster: &mut Cluster) -> Self {
         let copy = Self(tempfile::tempdir().unwrap());
         fs::create_dir(copy.folder()).unwrap();
         for entry in fs::read_dir(self.folder()).unwrap().map(Result::unwrap) {
-            if entry.path().extension().is_none_or(|extension| extension == "wallet") {
+            if entry.path().extension().is_none_or(|extension| extension != "part") {
                 fs::copy(entry.path(), copy.folder().join(entry.file_name())).unwrap();
             }
         }
@@ -92,7 +104,10 @@ fn take_databases(cluster: &mut Cluster) -> [TestDatabase; 2] {
 }
 
 /// Restores with these master keys, and starts the replicas.
-async fn restore(cluster: &mut Cluster, numbers: &[u8]) -> Result<ThawReport, ServerError> {
+pub(crate) async fn restore(
+    cluster: &mut Cluster,
+    numbers: &[u8],
+) -> Result<ThawReport, ServerError> {
     let (database, vault) = (cluster.database_location(), cluster.vault.location());
     let secret = ServerSecret::from_bytes(SECRET.into());
     let (_, report) = Storage::restore(database, vault, secret, master_keys(numbers)).await?;
@@ -250,20 +265,8 @@ async fn a_restore_keeps_charges_and_cancels_recoveries(mut cluster: Cluster) {
     };
     let before = channels(&cluster).await;
 
-    // Only the background task copies these changes, so restore until it has.
-    let _lost = take_databases(&mut cluster);
-    let restored = async {
-        loop {
-            let copy = volume.lose_disk(&mut cluster);
-            restore(&mut cluster, &[1]).await.unwrap();
-            let remaining = cluster.storages[0].remaining_limit("alice", "daily", LIMIT).await;
-            if remaining.unwrap() == 40 {
-                return copy;
-            }
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
-    };
-    let _volume = tokio::time::timeout(Duration::from_mins(1), restored).await.unwrap();
+    let _volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
 
     assert_eq!(channels(&cluster).await, before);
     let revived = device.finish_recovery(&cluster, &card, &request).await;
@@ -271,7 +274,141 @@ async fn a_restore_keeps_charges_and_cancels_recoveries(mut cluster: Cluster) {
     device.assert_remaining(&cluster, 40).await;
 }
 
-async fn without_the_folder_a_wallet_signs_and_vetoes_and_keeps_its_share(mut cluster: Cluster) {
+/// Checks that each key was approved for its amount, and for no other.
+async fn assert_bound(cluster: &Cluster, device: &Device, payments: &[(&str, u128)]) {
+    for &(key, amount) in payments {
+        assert_fails!(
+            device.pay(cluster, key, amount + 1).await,
+            PartyError::Channel(ChannelError::Declined(Decline::IdempotencyMismatch))
+        );
+        device.pay(cluster, key, amount).await.unwrap();
+    }
+}
+
+async fn a_restore_keeps_every_idempotency_key_and_the_last_charge(mut cluster: Cluster) {
+    let payments = [("a", 1), ("b", 2), ("c", 3), ("d", 4), ("e", 5), ("f", 6), ("g", 7), ("h", 8)];
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    let pay = async |cluster: &Cluster, index: usize| {
+        let (key, amount) = payments[index];
+        device.pay(cluster, key, amount).await.unwrap();
+    };
+    pay(&cluster, 0).await;
+    let volume = Volume::attach(&mut cluster).await;
+
+    // As during an upgrade, replicas without the folder sign after it was filled.
+    cluster.backup_folder = None;
+    cluster.reopen(&[1]).await;
+    pay(&cluster, 1).await;
+    pay(&cluster, 2).await;
+    cluster.backup_folder = Some(volume.folder());
+    cluster.reopen(&[1]).await;
+
+    tokio::join!(pay(&cluster, 3), pay(&cluster, 4), pay(&cluster, 5));
+    pay(&cluster, 6).await;
+    pay(&cluster, 7).await;
+
+    // The second restore shows that the first has left the folder whole.
+    let volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
+    let _volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
+
+    assert_bound(&cluster, &device, &payments).await;
+    device.assert_remaining(&cluster, LIMIT - 36).await;
+}
+
+async fn a_restore_gives_each_wallet_of_a_name_its_own_idempotency_keys(mut cluster: Cluster) {
+    let key_of =
+        async |storage: &Storage| storage.wallet("alice").await.unwrap().unwrap().public().key_id();
+    let (first, _) = Device::with_wallet(&cluster, "alice").await;
+    let first_key = key_of(&cluster.storages[0]).await;
+    first.pay(&cluster, "one", 1).await.unwrap();
+    first.pay(&cluster, "two", 2).await.unwrap();
+    cluster.storages[0].retire_wallet("alice", first_key).await.unwrap();
+
+    let volume = Volume::attach(&mut cluster).await;
+    let (second, _) = Device::with_wallet(&cluster, "alice").await;
+    second.pay(&cluster, "one", 10).await.unwrap();
+    second.pay(&cluster, "three", 30).await.unwrap();
+
+    let volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
+    second.pay(&cluster, "two", 20).await.unwrap();
+    assert_bound(&cluster, &second, &[("one", 10), ("three", 30)]).await;
+
+    let storage = &cluster.storages[0];
+    assert_eq!(volume.idempotency_files().len(), 2);
+    storage.erase_wallets("alice", &[key_of(storage).await]).await.unwrap();
+    assert_eq!(volume.idempotency_files().len(), 1);
+    storage.undo_retirement("alice", first_key).await.unwrap();
+    assert_bound(&cluster, &first, &[("one", 1), ("two", 2)]).await;
+}
+
+async fn no_signature_leaves_before_the_folder_has_its_charge(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+
+    // The wallet's file can be read but not replaced, so the charge is committed and not copied.
+    let draft = volume.folder().join("alice.part");
+    fs::create_dir(&draft).unwrap();
+    for _repeat in 0..2 {
+        device.pay(&cluster, "one", 60).await.unwrap_err();
+    }
+    let remaining = cluster.storages[0].remaining_limit("alice", "daily", LIMIT).await;
+    assert_eq!(remaining.unwrap(), 40);
+
+    fs::remove_dir(draft).unwrap();
+    device.pay(&cluster, "one", 60).await.unwrap();
+
+    let _volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
+    device.assert_remaining(&cluster, 40).await;
+}
+
+async fn a_torn_idempotency_key_is_repaired_and_a_damaged_one_is_refused(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    let tear = |volume: &Volume| {
+        let file = volume.idempotency_files().remove(0);
+        fs::write(&file, [fs::read(&file).unwrap(), vec![0; 50]].concat()).unwrap();
+    };
+    device.pay(&cluster, "one", 1).await.unwrap();
+    tear(&volume);
+    device.pay(&cluster, "two", 2).await.unwrap();
+
+    let volume = volume.lose_disk(&mut cluster);
+    tear(&volume);
+    let file = volume.idempotency_files().remove(0);
+    let torn = fs::read(&file).unwrap();
+    fs::write(&file, [&[!torn[0]], &torn[1..]].concat()).unwrap();
+    let error = restore(&mut cluster, &[1]).await.unwrap_err();
+    assert!(error.to_string().contains(".idempotency is damaged"), "{error}");
+
+    fs::write(&file, torn).unwrap();
+    restore(&mut cluster, &[1]).await.unwrap();
+    assert_bound(&cluster, &device, &[("one", 1), ("two", 2)]).await;
+}
+
+async fn a_default_replica_starts_only_with_a_backup_folder_elsewhere(cluster: Cluster) {
+    let start = async |database| {
+        let storage = open_storage(database, cluster.vault.location(), master_keys(&[1])).await?;
+        WalletServer::new(storage, cluster.backend.clone(), ServerConfig::default()).await
+    };
+    let database = cluster.database.default_location();
+    assert_fails!(start(database.clone()).await, ServerError::Config(_));
+
+    if let TestDatabase::Sqlite(_) = cluster.database {
+        let mount_point = tempfile::tempdir().unwrap();
+        let beside = database.clone().with_backup_folder(mount_point.path());
+        assert_fails!(start(beside).await, ServerError::Config(_));
+        assert_eq!(fs::read_dir(mount_point.path()).unwrap().count(), 0);
+    }
+
+    let elsewhere = tempfile::tempdir_in("/dev/shm").unwrap();
+    start(database.with_backup_folder(elsewhere.path())).await.unwrap();
+}
+
+async fn without_the_folder_a_wallet_vetoes_and_keeps_its_share(mut cluster: Cluster) {
     let volume = Volume::attach(&mut cluster).await;
     let storage = &cluster.storages[0];
     let (device, card) = Device::with_wallet(&cluster, "alice").await;
@@ -288,13 +425,14 @@ async fn without_the_folder_a_wallet_signs_and_vetoes_and_keeps_its_share(mut cl
     let request = thief.start_recovery(&cluster, &card).await.unwrap();
     thief.collect_parts(&cluster, &card, &request).await.map(drop).unwrap_err();
     veto(&cluster, &device).await.unwrap();
-    device.pay(&cluster, "one", 1).await.unwrap();
+    device.pay(&cluster, "one", 1).await.unwrap_err();
+    assert_eq!(storage.remaining_limit("alice", "daily", LIMIT).await.unwrap(), LIMIT);
 
     // A revocation stops the device at once, but succeeds only with the folder.
     let revoke = || storage.revoke_device("alice", device.identity().public());
     assert_fails!(revoke().await, ServerError::BackupFolder(_));
-    device.pay(&cluster, "two", 1).await.unwrap_err();
     mount();
+    device.pay(&cluster, "two", 1).await.unwrap_err();
     revoke().await.unwrap();
     new.generate(&cluster, Purpose::Ed25519).await.unwrap();
 

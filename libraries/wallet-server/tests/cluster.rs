@@ -42,6 +42,11 @@ impl TestDatabase {
     }
 
     pub(crate) fn location(&self) -> Database {
+        self.default_location().allow_single_disk()
+    }
+
+    /// As in production, where one disk is not enough.
+    pub(crate) fn default_location(&self) -> Database {
         match self {
             Self::Sqlite(folder) => Database::sqlite(folder.path().join("db")),
             Self::Postgres(url) => Database::postgres(url).with_connections(1),

@@ -60,7 +60,7 @@ impl ArchivedWallets {
         archives::unpack("wallets-5a494c80", dir.path());
         let root = dir.path().join("wallets");
 
-        let database = Database::sqlite(root.join("wallets.db"));
+        let database = Database::sqlite(root.join("wallets.db")).allow_single_disk();
         let vault = Database::sqlite(root.join("vault.db"));
         let secret = ServerSecret::from_bytes(SERVER_SECRET.into());
         let opened = Storage::open_with_master_keys(database, vault, secret, master_keys(&[1]));

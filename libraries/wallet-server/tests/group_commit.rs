@@ -224,7 +224,7 @@ async fn serve(database: &str, vault: &str) {
         true => Database::sqlite(location),
         false => Database::postgres(location),
     });
-    let storage = open_storage(database, vault, master_keys(&[1])).await;
+    let storage = open_storage(database.allow_single_disk(), vault, master_keys(&[1])).await;
     let server =
         WalletServer::new(storage.unwrap(), TestBackend::default(), ServerConfig::default());
 

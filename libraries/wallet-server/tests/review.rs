@@ -47,7 +47,7 @@ const BTC: usize = 7;
 static REVIEWER: LazyLock<Reviewer> = LazyLock::new(|| reviewer(SETTINGS).unwrap());
 
 fn reviewer(settings: &str) -> Result<Reviewer, SettingsError> {
-    Reviewer::new(&toml::from_str(settings).unwrap())
+    Ok(Reviewer::builder(&toml::from_str(settings).unwrap())?.forget_replaced_limits())
 }
 
 fn public_key(purpose: Purpose, path: &[u32]) -> Vec<u8> {

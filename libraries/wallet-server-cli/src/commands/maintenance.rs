@@ -18,7 +18,7 @@ use crate::{durability, storage, tls};
 
 pub(super) async fn check(config: &Config) -> Result<Report> {
     // Reads the other files that `run` needs.
-    ConfiguredBackend::new(config, config.reviewer.clone())?;
+    ConfiguredBackend::new(config, config.reviewer.clone().forget_replaced_limits())?;
     config.tls.as_ref().map(|(cert, key)| tls::acceptor(cert, key)).transpose()?;
     for ca in [&config.replica_ca, &config.login.issuer.ca].into_iter().flatten() {
         tls::client(ca)?;

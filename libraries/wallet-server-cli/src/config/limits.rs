@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use quorate_host::settings::Problem;
-use quorate_wallet_server::review::{AssetSettings, LimitSettings, ReviewSettings, Reviewer};
+use quorate_wallet_server::review::{
+    AssetSettings, LimitSettings, ReviewSettings, Reviewer, ReviewerBuilder,
+};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use toml::Spanned;
@@ -41,7 +43,7 @@ impl Lists {
 }
 
 impl Tables<'_> {
-    pub(super) fn review(&mut self, lists: &Lists) -> Option<Reviewer> {
+    pub(super) fn review(&mut self, lists: &Lists) -> Option<ReviewerBuilder> {
         let mut settings = ReviewSettings::default();
         settings.limits.clone_from(&lists.limit);
         settings.assets.clone_from(&lists.asset);
@@ -53,7 +55,7 @@ impl Tables<'_> {
         }
 
         // The message names the setting, so the problem needs no line.
-        let reviewer = Reviewer::new(&settings);
+        let reviewer = Reviewer::builder(&settings);
         reviewer.inspect_err(|error| self.reader.complain("", "", error.to_string())).ok()
     }
 

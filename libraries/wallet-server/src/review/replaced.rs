@@ -9,15 +9,33 @@ use super::{Limit, LimitSettings, Reviewer};
 use crate::error::{Result, ServerError};
 use crate::storage::{Storage, StoredLimit};
 
-impl Reviewer {
-    /// Records the limits in the database, and adds those that it had before. Each of these stays
-    /// in force for one more window, while its asset has a limit. Call this at every start.
+/// Validated settings, which become a [`Reviewer`] with a decision about replaced limits.
+#[derive(Clone, Debug)]
+pub struct ReviewerBuilder(pub(super) Reviewer);
+
+impl ReviewerBuilder {
+    /// The limits in the order of the settings.
+    #[must_use]
+    pub fn limits(&self) -> &[Limit] {
+        self.0.limits()
+    }
+
+    /// Returns a reviewer with only the configured limits, for tests and for programs that charge
+    /// nothing. **In a server, a limit with a new window then grants a second allowance.**
+    #[must_use]
+    pub fn forget_replaced_limits(self) -> Reviewer {
+        self.0
+    }
+
+    /// Records the limits in the database and the backup folder, and returns a reviewer that also
+    /// has those of earlier starts. Each of these stays in force for one more window, while its
+    /// asset has a limit.
     ///
     /// # Errors
-    /// A failure of the database.
-    pub async fn keep_replaced_limits(mut self, storage: &Storage) -> Result<Self> {
-        let configured = self.limits.iter().filter(|limit| limit.ends_at.is_none());
-        let configured = configured.map(|limit| StoredLimit {
+    /// As [`Storage::update_backup_folder`].
+    pub async fn keep_replaced_limits(self, storage: &Storage) -> Result<Reviewer> {
+        let Self(mut reviewer) = self;
+        let configured = reviewer.limits.iter().map(|limit| StoredLimit {
             counter: limit.counter.clone(),
             text: limit.to_text(),
             duration_ms: limit.window_ms,
@@ -27,14 +45,14 @@ impl Reviewer {
             let settings = parse(&replaced.text).ok_or(ServerError::Corrupt)?;
             let is_limited = |it: &Limit| it.chain == settings.chain && it.asset == settings.asset;
             let is_added = |it: &Limit| it.counter == replaced.counter;
-            if !self.limits.iter().any(is_limited) || self.limits.iter().any(is_added) {
+            if !reviewer.limits.iter().any(is_limited) || reviewer.limits.iter().any(is_added) {
                 continue;
             }
 
             let ends_at = Instant::now().checked_add(Duration::from_millis(replaced.duration_ms));
-            self.add_limit(&settings, ends_at).map_err(|_| ServerError::Corrupt)?;
+            reviewer.add_limit(&settings, ends_at).map_err(|_| ServerError::Corrupt)?;
         }
-        Ok(self)
+        Ok(reviewer)
     }
 }
 

@@ -14,7 +14,7 @@ use quorate_policy::time::Period;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 
-use super::Reviewer;
+use super::{Reviewer, ReviewerBuilder};
 
 /// The most limits, and the most named assets.
 const MAX_ENTRIES: usize = 256;
@@ -114,11 +114,11 @@ pub struct Limit {
 }
 
 impl Reviewer {
-    /// Validates the settings.
+    /// Validates the settings. A server then calls [`ReviewerBuilder::keep_replaced_limits`].
     ///
     /// # Errors
     /// [`SettingsError`] for the first invalid setting.
-    pub fn new(settings: &ReviewSettings) -> Result<Self, SettingsError> {
+    pub fn builder(settings: &ReviewSettings) -> Result<ReviewerBuilder, SettingsError> {
         if !(1..=MAX_ENTRIES).contains(&settings.limits.len()) {
             return Err(invalid("limit", "")(format!("list 1 to {MAX_ENTRIES} limits")));
         }
@@ -136,7 +136,7 @@ impl Reviewer {
         for limit in &settings.limits {
             reviewer.add_limit(limit, None)?;
         }
-        Ok(reviewer)
+        Ok(ReviewerBuilder(reviewer))
     }
 
     pub(super) fn add_limit(

@@ -4,22 +4,25 @@
 //! an earlier state never replaces a later one, whichever replica or command writes it.
 
 mod folder;
+mod idempotency;
 mod snapshot;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_core::id::KeyId;
 use tokio::runtime::Handle;
 
 pub(super) use self::folder::BackupFolder;
+use self::folder::wallet_file;
 use self::snapshot::WalletSnapshot;
 use super::{MasterKey, PAGE_LENGTH, ServerSecret, Storage, ThawReport};
 use crate::database::Database;
 use crate::error::{Result, ServerError};
 use crate::lock;
 
-/// The pause between two rounds of copying the wallets that have only signed.
+/// The pause between two rounds of copying the wallets whose changes need not wait for the folder.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 /// Takes the place of the wallet when a snapshot is encrypted. No wallet has this name.
 const BACKUP_SCOPE: &str = ".backups";
@@ -27,6 +30,8 @@ const BACKUP_SCOPE: &str = ".backups";
 /// The cases in which a wallet's file is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum WriteMode {
+    /// Unless the file has this sequence number, which spares reading the database.
+    UnlessAt(i64),
     IfChanged,
     Always,
 }
@@ -65,10 +70,11 @@ impl Storage {
         Ok((storage, report))
     }
 
-    /// Checks every file of the backup folder, and copies the wallets that it lacks or that have
-    /// changed. Does nothing without a folder. A replica calls this when it starts.
+    /// Checks every wallet's file in the backup folder, and copies the wallets that it lacks or
+    /// that have changed. A replica calls this when it starts.
     ///
     /// # Errors
+    /// [`ServerError::Config`] if [one disk](Database::allow_single_disk) holds every wallet,
     /// [`ServerError::BackupMismatch`] if a file is damaged or later than the database,
     /// [`ServerError::BackupFolder`], or a failure of either database.
     pub async fn update_backup_folder(&self) -> Result<()> {
@@ -78,8 +84,23 @@ impl Storage {
 
     /// Only a start may begin a new folder. For any other call, an empty one is not mounted.
     pub(super) async fn claim_backup_folder(&self) -> Result<()> {
+        if !self.0.allows_single_disk && self.is_on_single_disk().await? {
+            return Err(ServerError::Config(
+                "one lost disk would lose every wallet; pass a folder on another file system to \
+                `Database::with_backup_folder`, or use PostgreSQL with a synchronous standby. If \
+                the wallets hold no real funds, call `Database::allow_single_disk`",
+            ));
+        }
+
         let Some(folder) = &self.0.backups else { return Ok(()) };
         folder.run(BackupFolder::claim).await
+    }
+
+    async fn is_on_single_disk(&self) -> Result<bool> {
+        match &self.0.backups {
+            Some(folder) => folder.run(BackupFolder::is_beside_database).await,
+            None => Ok(!self.has_synchronous_standby().await?),
+        }
     }
 
     pub(super) async fn back_up_all(&self) -> Result<()> {
@@ -113,8 +134,20 @@ impl Storage {
         self.write_backup(wallet, WriteMode::Always).await
     }
 
-    /// Copies the wallet in the background. So its charges and failed checks outlast a restore,
-    /// although signing never waits for the folder.
+    /// Returns once the backup folder, if there is one, has the write with this sequence number.
+    pub(super) async fn back_up_to(&self, wallet: &str, sequence: i64) -> Result<()> {
+        self.write_backup(wallet, WriteMode::UnlessAt(sequence)).await
+    }
+
+    /// Removes the idempotency keys of an erased wallet from the backup folder.
+    pub(super) async fn remove_idempotency_keys(&self, wallet: &str, key: KeyId) -> Result<()> {
+        let Some(folder) = &self.0.backups else { return Ok(()) };
+        let name = idempotency::file_name(wallet, key);
+        folder.run(move |folder| folder.remove(&name)).await
+    }
+
+    /// Copies the wallet in the background. So its vetoes and failed checks outlast a restore,
+    /// although they never wait for the folder.
     pub(super) fn back_up_soon(&self, wallet: &Arc<str>) {
         let Some(folder) = &self.0.backups else { return };
         let mut waiting = lock(&folder.waiting);
@@ -142,7 +175,7 @@ impl Storage {
                 }
             }
             if let Some(error) = last_error {
-                tracing::warn!(%error, "the backup folder lacks recent charges");
+                tracing::warn!(%error, "the backup folder lacks recent changes");
             }
         }
     }
@@ -155,14 +188,19 @@ impl Storage {
         let written = folder.run(move |folder| {
             let _lock = folder.lock(&wallet)?;
             let stored = storage.read_backup(folder, &wallet)?;
+            if mode == WriteMode::UnlessAt(stored.position.sequence) {
+                return Ok(());
+            }
             let present = Handle::current().block_on(WalletSnapshot::select(&storage, &wallet))?;
 
             if stored.is_later_than(&present) {
                 let problem = "has a change that the database has lost; stop all replicas, and \
                     restore from the backup folder";
-                return Err(folder.mismatch(&wallet, problem));
+                return Err(folder.mismatch(&wallet_file(&wallet), problem));
             }
-            if stored == present && mode == WriteMode::IfChanged {
+
+            storage.write_idempotency_keys(folder, &wallet, &stored, &present)?;
+            if stored == present && mode != WriteMode::Always {
                 return Ok(());
             }
 
@@ -176,21 +214,24 @@ impl Storage {
     fn read_backup(&self, folder: &BackupFolder, wallet: &str) -> Result<WalletSnapshot> {
         let Some(bytes) = folder.read(wallet)? else { return Ok(WalletSnapshot::default()) };
         let plaintext = self.0.secret.decrypt(&[], BACKUP_SCOPE, wallet, &bytes).ok();
-
-        // The file may be the only copy of a later state, so only the operator discards it.
-        let problem = "is damaged; keep it elsewhere, and remove it from the backup folder";
         let snapshot = plaintext.and_then(|plaintext| WalletSnapshot::decode(&plaintext));
-        snapshot.ok_or_else(|| folder.mismatch(wallet, problem))
+        snapshot.ok_or_else(|| folder.damage(&wallet_file(wallet)))
     }
 
     async fn restore_wallet(&self, folder: &Arc<BackupFolder>, wallet: String) -> Result<()> {
         let storage = self.clone();
         let name = wallet.clone();
-        let snapshot = folder.run(move |folder| storage.read_backup(folder, &name)).await?;
+        let read = folder.run(move |folder| {
+            let mut snapshot = storage.read_backup(folder, &name)?;
+            let keys = storage.read_idempotency_keys(folder, &name, &snapshot)?;
+            snapshot.records.extend(keys);
+            Ok(snapshot)
+        });
+        let snapshot = read.await?;
         if !snapshot.key_ids().all(|id| self.0.master_keys.contains_key(id)) {
             let problem = "needs a master key that is missing; add that key, or move the file \
                 elsewhere if the key is lost";
-            return Err(folder.mismatch(&wallet, problem));
+            return Err(folder.mismatch(&wallet_file(&wallet), problem));
         }
 
         // The wallet is frozen from here until its position is stored, so a crash revives nothing.

@@ -4,6 +4,7 @@
 //! on all replicas, and a restore that loses it freezes the name.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use quorate_core::id::{KeyId, RequestId};
 use quorate_core::party::shared::{FencedStore, SharedStore as _};
@@ -63,7 +64,11 @@ impl Storage {
     /// An invalid name, or a failure of either database.
     pub async fn erase_wallets(&self, wallet: &str, keys: &[KeyId]) -> Result<()> {
         retry_if_stale(|| self.try_erase(wallet, keys)).await?;
-        self.back_up(wallet).await
+        self.back_up(wallet).await?;
+        for key in keys {
+            self.remove_idempotency_keys(wallet, *key).await?;
+        }
+        Ok(())
     }
 
     /// Reads the public state of the name's retired wallets, even if the name is frozen.
@@ -237,17 +242,22 @@ impl Storage {
 /// Devices derive these keys from the items, so one that stayed would keep the next wallet from
 /// signing the same text.
 async fn detach_latest_idempotency_key(store: &mut impl RecordStore, wallet: &str) -> Result<()> {
-    let name = format!("ledger.{wallet}");
+    let name = ledger_record(wallet);
     let Some(ledger) = store.get(&name).await? else { return Ok(()) };
-    let rest = ledger.strip_prefix(&[1]).ok_or(ServerError::Corrupt)?;
-    let (key, rest) = rest.split_first_chunk().ok_or(ServerError::Corrupt)?;
-    let (digest, totals) = rest.split_first_chunk::<32>().ok_or(ServerError::Corrupt)?;
+    let (key, digest, totals) = split_ledger(&ledger).ok_or(ServerError::Corrupt)?;
 
     // A concurrent charge that wins this swap has moved the key itself.
-    let detached = format!("{name}.{}", RequestId::from_bytes(*key));
+    let detached = format!("{name}.{key}");
     let next = [&[1][..], &[0; 64], totals].concat();
     store.create_and_replace((&detached, digest), &name, Some(&ledger), &next).await?;
     Ok(())
+}
+
+/// Returns the hash of a ledger's latest idempotency key, the digest of its batch, and the totals.
+pub(super) fn split_ledger(ledger: &[u8]) -> Option<(RequestId, &[u8; 32], &[u8])> {
+    let (key, rest) = ledger.strip_prefix(&[1])?.split_first_chunk()?;
+    let (digest, totals) = rest.split_first_chunk()?;
+    Some((RequestId::from_bytes(*key), digest, totals))
 }
 
 /// Lists the records that belong to the active wallet and not to its name.
@@ -266,7 +276,7 @@ async fn retired_names(store: &mut impl RecordStore, key: KeyId) -> Result<Vec<S
     Ok(names)
 }
 
-pub(super) fn retired_name(key: KeyId, name: &str) -> String {
+pub(super) fn retired_name(key: impl Display, name: &str) -> String {
     let prefix = if name.starts_with("ledger.") { RETIRED_LEDGER_PREFIX } else { RETIRED_PREFIX };
     format!("{prefix}{key}.{name}")
 }
@@ -277,6 +287,10 @@ pub(super) fn former_name(retired: &str) -> Option<&str> {
 
 pub(super) fn wallet_record(wallet: &str) -> String {
     format!("wallet.{wallet}")
+}
+
+pub(super) fn ledger_record(wallet: &str) -> String {
+    format!("ledger.{wallet}")
 }
 
 fn refused(error: WalletError) -> ServerError {

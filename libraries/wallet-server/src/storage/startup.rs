@@ -129,6 +129,7 @@ impl Storage {
 
         Ok(Self(Arc::new(StorageState {
             master_keys: master_keys.collect::<Result<_>>()?,
+            allows_single_disk: database.allows_single_disk,
             database: Pool::open(database, SCHEMA).await?,
             vault: Vault::open(vault).await?,
             backups,

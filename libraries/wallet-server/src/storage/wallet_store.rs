@@ -3,6 +3,9 @@
 //! No call returns a state that the vault's high-water mark does not cover, so the loss of any
 //! state that was acted on leaves the wallet's sequence number below the mark. The mark covers
 //! a change of state only once the backup folder has it.
+//!
+//! Likewise, no read or write of the ledger returns before the backup folder has that ledger. A
+//! restore could not tell a key that it has lost from a new one, and would let it pay again.
 
 use std::sync::Arc;
 use std::{fmt, io};
@@ -50,6 +53,8 @@ pub struct WalletStore {
     mark: Mark,
     /// Whether the handle works below the mark, on a frozen wallet, and nowhere else.
     is_frozen: bool,
+    /// Whether a read of the ledger waits for the backup folder.
+    may_sign: bool,
     /// The last record of a channel that was read. Its swap need not read it again.
     last_read: Option<StoredRecord>,
 }
@@ -70,14 +75,30 @@ struct StoredRecord {
 impl WalletStore {
     pub(super) async fn open(storage: Storage, wallet: Arc<str>) -> Result<Self> {
         let mark = storage.0.vault.mark(&wallet).await?;
-        Ok(Self { storage, wallet, mark, is_frozen: false, last_read: None })
+        Ok(Self { storage, wallet, mark, is_frozen: false, may_sign: true, last_read: None })
     }
 
     /// Opens a wallet that is below `mark`. The handle's writes leave the sequence number, so the
     /// wallet stays frozen. They are refused once it has thawed, because no mark would cover them.
     pub(super) fn frozen(storage: Storage, wallet: &str, mark: i64) -> Self {
         let mark = Mark { sequence: mark, ..Mark::default() };
-        Self { storage, wallet: wallet.into(), mark, is_frozen: true, last_read: None }
+        Self {
+            storage,
+            wallet: wallet.into(),
+            mark,
+            is_frozen: true,
+            may_sign: false,
+            last_read: None,
+        }
+    }
+
+    /// Lets the handle read the ledger while the backup folder is unavailable. It must not sign.
+    pub(super) fn without_signing(self) -> Self {
+        Self { may_sign: false, ..self }
+    }
+
+    fn needs_backup(&self, name: &str) -> bool {
+        self.may_sign && name.strip_prefix(LEDGER_PREFIX) == Some(&*self.wallet)
     }
 
     /// Checks a position from the database, and makes the vault's mark cover it.
@@ -152,7 +173,9 @@ impl WalletStore {
             let transaction = self.prepare(precondition.clone(), changes, changes_state).await?;
             match transaction.run(&self.storage.0.database).await {
                 Ok((position, is_committed)) => {
-                    if is_committed && !changes_state && !self.is_frozen {
+                    if is_committed && changes.iter().any(|(name, _)| self.needs_backup(name)) {
+                        self.storage.back_up(&self.wallet).await?;
+                    } else if is_committed && !changes_state && !self.is_frozen {
                         self.storage.back_up_soon(&self.wallet);
                     }
                     return self.observe(position).await.map(|()| is_committed);
@@ -234,7 +257,13 @@ impl WalletStore {
 
 impl RecordStore for WalletStore {
     async fn get(&mut self, key: &str) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
-        let Some(record) = self.read(key).await? else { return Ok(None) };
+        let record = self.read(key).await?;
+        // A repeated batch writes nothing, and its first attempt may have missed the folder.
+        if self.needs_backup(key) {
+            self.storage.back_up_to(&self.wallet, self.mark.sequence).await?;
+        }
+
+        let Some(record) = record else { return Ok(None) };
         if !key.starts_with(UNSEQUENCED_PREFIX) && !key.starts_with(LEDGER_PREFIX) {
             return Ok(Some(record.value));
         }

@@ -11,12 +11,15 @@ use quorate_core::party::channel::{ChannelError, Charge, Decline};
 use quorate_core::party::wallet::{PendingRecovery, RecoverySetup};
 use quorate_wallet_server::http::HeaderMap;
 use quorate_wallet_server::review::Reviewer;
-use quorate_wallet_server::{Backend, HttpClient, ServerConfig, SigningBatch, WalletServer};
+use quorate_wallet_server::{
+    Backend, HttpClient, ServerConfig, SigningBatch, Storage, WalletServer,
+};
 use tokio::net::TcpListener;
 
 use super::evm::{FEE, approval, batch, listed_permit, payment, unknown_call};
 use super::{ETH, REVIEWER, USD};
-use crate::cluster::Cluster;
+use crate::backup_folder::{Volume, restore};
+use crate::cluster::{Cluster, master_keys};
 use crate::device::{Device, guardians};
 
 struct ReviewingBackend;
@@ -91,20 +94,40 @@ async fn a_device_gets_signatures_only_within_its_limits() {
     serving.abort();
 }
 
-on_both_databases!(a_replaced_limit_stays_for_one_window_while_its_asset_is_limited);
+on_both_databases!(
+    a_replaced_limit_stays_for_one_window_while_its_asset_is_limited,
+    a_restore_from_the_backup_folder_keeps_replaced_limits,
+);
+
+async fn start_reviewer(storage: &Storage, chain: &str, window: &str) -> Reviewer {
+    let settings = format!(
+        "limit = [{{ chain = '{chain}', asset = 'native', amount = '7', window = '{window}' }}]"
+    );
+    let builder = Reviewer::builder(&toml::from_str(&settings).unwrap()).unwrap();
+    builder.keep_replaced_limits(storage).await.unwrap()
+}
+
+fn windows(reviewer: &Reviewer) -> Vec<String> {
+    let in_force = reviewer.limits().iter().filter(|limit| limit.is_in_force());
+    in_force.map(|limit| limit.window.clone()).collect()
+}
+
+async fn a_restore_from_the_backup_folder_keeps_replaced_limits(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    start_reviewer(&cluster.storages[0], "ethereum:1", "1d").await;
+    start_reviewer(&cluster.storages[0], "ethereum:1", "2d").await;
+
+    // A start before the restore must not empty the folder's list.
+    let _volume = volume.lose_disk(&mut cluster);
+    start_reviewer(&cluster.open(master_keys(&[1])).await.unwrap(), "ethereum:1", "3d").await;
+    restore(&mut cluster, &[1]).await.unwrap();
+
+    let reviewer = start_reviewer(&cluster.storages[0], "ethereum:1", "3d").await;
+    assert_eq!(windows(&reviewer), ["3d", "1d", "2d"]);
+}
 
 async fn a_replaced_limit_stays_for_one_window_while_its_asset_is_limited(cluster: Cluster) {
-    let start = async |chain: &str, window: &str| {
-        let settings = format!(
-            "limit = [{{ chain = '{chain}', asset = 'native', amount = '7', window = '{window}' }}]"
-        );
-        let reviewer = Reviewer::new(&toml::from_str(&settings).unwrap()).unwrap();
-        reviewer.keep_replaced_limits(&cluster.storages[0]).await.unwrap()
-    };
-    let windows = |reviewer: &Reviewer| {
-        let in_force = reviewer.limits().iter().filter(|limit| limit.is_in_force());
-        Vec::from_iter(in_force.map(|limit| limit.window.clone()))
-    };
+    let start = |chain, window| start_reviewer(&cluster.storages[0], chain, window);
 
     start("ethereum:1", "1d").await;
     assert_eq!(windows(&start("solana:mainnet", "2d").await), ["2d"]);

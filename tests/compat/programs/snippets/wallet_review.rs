@@ -1,7 +1,7 @@
 //! From docs/reference/wallet-review.md.
 
 use quorate_core::party::channel::Charge;
-use quorate_wallet_server::SigningBatch;
+use quorate_wallet_server::{SigningBatch, Storage};
 use quorate_wallet_server::review::Reviewer;
 
 use crate::Outcome;
@@ -10,8 +10,8 @@ struct MyBackend {
     reviewer: Reviewer,
 }
 
-fn configure(settings: &str) -> Outcome {
-    let reviewer = Reviewer::new(&toml::from_str(settings)?)?;
+async fn configure(settings: &str, storage: Storage) -> Outcome {
+    let reviewer = Reviewer::builder(&toml::from_str(settings)?)?.keep_replaced_limits(&storage).await?;
     Ok(())
 }
 

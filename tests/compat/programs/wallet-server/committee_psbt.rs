@@ -72,7 +72,7 @@ fn check_transaction(
     // The context is only the proposer's claim. The reviewer checks that the items sign exactly it.
     let mut claimed = SigningBatch::new(KEY, public, batch.items());
     claimed.context = batch.context();
-    let review = Reviewer::new(&toml::from_str(REVIEW_SETTINGS)?)?.review(claimed)?;
+    let review = Reviewer::builder(&toml::from_str(REVIEW_SETTINGS)?)?.forget_replaced_limits().review(claimed)?;
     let [payload] = review.payloads.as_slice() else { return Err("not one transaction".into()) };
     let [total] = payload.totals.as_slice() else { return Err("not one asset".into()) };
 

@@ -53,6 +53,7 @@ async fn start_server(folder: &Path) -> Result<(String, IdentityPublic)> {
     config.recovery_delay = Duration::ZERO;
 
     let [database, vault] = ["wallets.db", "vault.db"].map(|it| Database::sqlite(folder.join(it)));
+    let database = database.allow_single_disk();
     let mut master_key = Zeroizing::new([0; 32]);
     os_rng().fill_bytes(&mut *master_key);
     let keys = vec![quorate_wallet_server::MasterKey::from_bytes(1, master_key)];

@@ -4,19 +4,21 @@
 //! |---|---|
 //! | `server` | the server's public key |
 //! | `NAME.wallet` | one wallet's encrypted snapshot |
-//! | `NAME.part` | its next snapshot, until that is whole |
+//! | `NAME.KEY_ID.idempotency` | the idempotency keys of the name's wallet with that key id |
+//! | `limits` | the configured and the replaced limits |
+//! | `NAME.part` | the next content of a file, until that is whole |
 //! | `00.lock` to `ff.lock` | nothing; each locks the wallets whose names hash to it |
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::identity::IdentityPublic;
 use quorate_core::party::remote::is_valid_name;
-use quorate_file_guard::disk::replace_through;
+use quorate_file_guard::disk::{replace_through, sync_folder_of};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
 
@@ -35,6 +37,7 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(30);
 pub(in crate::storage) struct BackupFolder {
     path: PathBuf,
     server: IdentityPublic,
+    sqlite_file: Option<PathBuf>,
     jobs: Arc<Semaphore>,
     /// The wallets that the background task will copy. `None` while no such task runs.
     pub(super) waiting: Mutex<Option<BTreeSet<Arc<str>>>>,
@@ -45,12 +48,13 @@ impl BackupFolder {
     pub(in crate::storage) fn of(database: &Database, server: IdentityPublic) -> Option<Arc<Self>> {
         let path = database.backup_folder.clone()?;
         let jobs = Arc::new(Semaphore::new(MAX_JOBS));
-        Some(Arc::new(Self { path, server, jobs, waiting: Mutex::default() }))
+        let sqlite_file = database.sqlite_file();
+        Some(Arc::new(Self { path, server, sqlite_file, jobs, waiting: Mutex::default() }))
     }
 
     /// Runs `job` on a thread that may block, as every method that uses files does. A job that
     /// times out goes on, and keeps its lock.
-    pub(super) async fn run<T: Send + 'static>(
+    pub(in crate::storage) async fn run<T: Send + 'static>(
         self: &Arc<Self>,
         job: impl FnOnce(&Self) -> Result<T> + Send + 'static,
     ) -> Result<T> {
@@ -67,13 +71,20 @@ impl BackupFolder {
         finished.map_err(|elapsed| self.failure("")(elapsed.into()))?
     }
 
-    /// Marks the folder as this server's, unless it is marked already.
+    /// Returns whether the folder is on the file system of the SQLite database, as a mount point
+    /// without its volume may be.
+    pub(super) fn is_beside_database(&self) -> Result<bool> {
+        let Some(file) = &self.sqlite_file else { return Ok(false) };
+        Ok(file_system_of(&self.path).map_err(self.failure(""))? == file_system_of(file)?)
+    }
+
+    /// Marks the folder as this server's, unless it is marked already. Fails if it is another's.
     pub(super) fn claim(&self) -> Result<()> {
         let _lock = self.lock(SERVER_FILE)?;
         if self.read_file(SERVER_FILE)?.is_none() {
-            self.replace_file(SERVER_FILE, "server.new", self.server.as_bytes())?;
+            self.replace_file(SERVER_FILE, SERVER_FILE, self.server.as_bytes())?;
         }
-        Ok(())
+        self.check_owner()
     }
 
     /// Lists the wallets that have a file.
@@ -93,7 +104,7 @@ impl BackupFolder {
     }
 
     /// Excludes every other writer of the wallet's file, until the result is dropped.
-    pub(super) fn lock(&self, wallet: &str) -> Result<File> {
+    pub(in crate::storage) fn lock(&self, wallet: &str) -> Result<File> {
         let [first, ..]: [u8; 32] = Sha256::digest(wallet).into();
         let name = format!("{first:02x}.lock");
 
@@ -104,16 +115,39 @@ impl BackupFolder {
 
     pub(super) fn read(&self, wallet: &str) -> Result<Option<Vec<u8>>> {
         self.check_owner()?;
-        self.read_file(&format!("{wallet}{WALLET_SUFFIX}"))
+        self.read_file(&wallet_file(wallet))
     }
 
     pub(super) fn write(&self, wallet: &str, bytes: &[u8]) -> Result<()> {
-        self.replace_file(&format!("{wallet}{WALLET_SUFFIX}"), &format!("{wallet}.part"), bytes)
+        let name = wallet_file(wallet);
+        if bytes.len() as u64 > MAX_FILE_BYTES {
+            return Err(self.failure(&name)(ErrorKind::FileTooLarge.into()));
+        }
+        self.replace_file(&name, wallet, bytes)
     }
 
-    pub(super) fn mismatch(&self, wallet: &str, problem: &str) -> ServerError {
-        let file = self.path.join(format!("{wallet}{WALLET_SUFFIX}"));
-        ServerError::BackupMismatch(format!("{} {problem}", file.display()))
+    pub(super) fn open_for_appending(&self, name: &str) -> Result<Option<File>> {
+        match OpenOptions::new().read(true).append(true).open(self.path.join(name)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            opened => opened.map(Some).map_err(self.failure(name)),
+        }
+    }
+
+    pub(super) fn remove(&self, name: &str) -> Result<()> {
+        let path = self.path.join(name);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| sync_folder_of(&path)).map_err(self.failure(name)),
+        }
+    }
+
+    /// The file may be the only copy of a later state, so only the operator discards it.
+    pub(in crate::storage) fn damage(&self, name: &str) -> ServerError {
+        self.mismatch(name, "is damaged; keep it elsewhere, and remove it from the backup folder")
+    }
+
+    pub(super) fn mismatch(&self, name: &str, problem: &str) -> ServerError {
+        ServerError::BackupMismatch(format!("{} {problem}", self.path.join(name).display()))
     }
 
     /// An empty mount point must not pass for the folder.
@@ -131,7 +165,7 @@ impl BackupFolder {
     }
 
     #[expect(clippy::disallowed_methods, reason = "`take` bounds the read")]
-    fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>> {
+    pub(in crate::storage) fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>> {
         let file = match File::open(self.path.join(name)) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             opened => opened.map_err(self.failure(name))?,
@@ -142,21 +176,39 @@ impl BackupFolder {
         Ok(Some(bytes))
     }
 
-    /// A crash leaves the old content or the new one.
-    fn replace_file(&self, name: &str, draft: &str, bytes: &[u8]) -> Result<()> {
-        if bytes.len() as u64 > MAX_FILE_BYTES {
-            return Err(self.failure(name)(ErrorKind::FileTooLarge.into()));
-        }
-        replace_through(&self.path.join(draft), &self.path.join(name), bytes)
-            .map_err(self.failure(name))
+    /// A crash leaves the old content or the new one. The draft is named after the caller's lock,
+    /// so that no two writers share one.
+    pub(in crate::storage) fn replace_file(
+        &self,
+        name: &str,
+        lock: &str,
+        bytes: &[u8],
+    ) -> Result<()> {
+        let draft = self.path.join(format!("{lock}.part"));
+        replace_through(&draft, &self.path.join(name), bytes).map_err(self.failure(name))
     }
 
-    fn failure(&self, name: &str) -> impl Fn(io::Error) -> ServerError {
+    pub(super) fn failure(&self, name: &str) -> impl Fn(io::Error) -> ServerError {
         move |error| {
             let message = format!("{}: {error}", self.path.join(name).display());
             ServerError::BackupFolder(io::Error::new(error.kind(), message))
         }
     }
+}
+
+pub(super) fn wallet_file(wallet: &str) -> String {
+    format!("{wallet}{WALLET_SUFFIX}")
+}
+
+#[cfg(unix)]
+fn file_system_of(path: &Path) -> io::Result<u64> {
+    Ok(std::os::unix::fs::MetadataExt::dev(&path.metadata()?))
+}
+
+/// The drive or the network share.
+#[cfg(not(unix))]
+fn file_system_of(path: &Path) -> io::Result<PathBuf> {
+    Ok(path.canonicalize()?.components().take(1).collect())
 }
 
 fn private_file() -> OpenOptions {

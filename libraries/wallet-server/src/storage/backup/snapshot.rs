@@ -3,11 +3,15 @@
 //! The encoding is `u8 1 | position | mark | (<name> <epoch_key> <value>)*`. A position and a mark
 //! are two `u64` each, and `<x>` is a `u64` length followed by `x`.
 
+use std::collections::BTreeSet;
+
+use quorate_core::party::wallet::Wallet;
+
 use crate::database::Parameter::Bytes;
 use crate::database::SqlConnection;
 use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::retirement::{RETIRED_LEDGER_PREFIX, wallet_record};
+use crate::storage::retirement::{RETIRED_LEDGER_PREFIX, RETIRED_PREFIX, wallet_record};
 use crate::storage::transaction::{ERASE, PUT};
 use crate::storage::vault::{ID_BYTES, Mark};
 
@@ -27,17 +31,17 @@ const SELECT_RANGE: &str = "SELECT name, epoch_key, value FROM quorate_records
 
 #[derive(Default, PartialEq, Eq)]
 pub(super) struct WalletSnapshot {
-    position: Mark,
+    pub(super) position: Mark,
     /// Above `position` if the wallet is frozen, and otherwise equal to it.
     pub(super) mark: Mark,
-    records: Vec<RecordRow>,
+    pub(super) records: Vec<RecordRow>,
 }
 
 #[derive(PartialEq, Eq)]
-struct RecordRow {
-    name: Vec<u8>,
-    epoch_key: Vec<u8>,
-    value: Vec<u8>,
+pub(super) struct RecordRow {
+    pub(super) name: Vec<u8>,
+    pub(super) epoch_key: Vec<u8>,
+    pub(super) value: Vec<u8>,
 }
 
 impl WalletSnapshot {
@@ -65,21 +69,36 @@ impl WalletSnapshot {
     /// A device can leave any number of them by interrupting its ceremonies, and so could push the
     /// file over its bound. A restore needs none, because no ceremony outlasts it.
     async fn drop_inactive_sharings(&mut self, storage: &Storage, wallet: &str) {
-        let name = wallet_record(wallet);
-        let mut active = None;
-        if let Some(record) = self.records.iter().find(|record| record.name == name.as_bytes()) {
-            // A damaged wallet keeps all its records.
-            let Ok(value) = storage.0.secret.decrypt(&[], wallet, &name, &record.value) else {
-                return;
-            };
-            let Ok(state) = storage.decode_wallet(wallet, value).await else { return };
-            active = Some(state.public().sharing().to_string());
-        }
+        // A damaged wallet keeps all its records.
+        let Ok(active) = self.active_wallet(storage, wallet).await else { return };
+        let active = active.map(|state| state.public().sharing().to_string());
 
         self.records.retain(|RecordRow { name, .. }| {
             let is_active = active.as_ref().is_some_and(|id| name.ends_with(id.as_bytes()));
             is_active || !SHARING_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
         });
+    }
+
+    pub(super) fn value(&self, name: &str) -> Option<&[u8]> {
+        let record = self.records.iter().find(|record| record.name == name.as_bytes())?;
+        Some(&record.value)
+    }
+
+    pub(super) async fn active_wallet(
+        &self,
+        storage: &Storage,
+        wallet: &str,
+    ) -> Result<Option<Wallet>> {
+        let name = wallet_record(wallet);
+        let Some(value) = self.value(&name) else { return Ok(None) };
+        let value = storage.0.secret.decrypt(&[], wallet, &name, value)?;
+        storage.decode_wallet(wallet, value).await.map(Some)
+    }
+
+    /// The key ids of the name's retired wallets, in hexadecimal.
+    pub(super) fn retired_key_ids(&self) -> BTreeSet<&str> {
+        let names = self.records.iter().filter_map(|record| str::from_utf8(&record.name).ok());
+        names.filter_map(|name| name.strip_prefix(RETIRED_PREFIX)?.split('.').next()).collect()
     }
 
     /// Replaces the wallet's records, unless the database has later ones. Returns the position of
@@ -109,6 +128,11 @@ impl WalletSnapshot {
     pub(super) fn is_later_than(&self, other: &Self) -> bool {
         order(self.position) > order(other.position)
             || self.mark.state_sequence > other.mark.state_sequence
+    }
+
+    /// Returns whether exactly one write lies between the two.
+    pub(super) const fn is_next_after(&self, other: &Self) -> bool {
+        self.position.sequence == other.position.sequence.saturating_add(1)
     }
 
     /// The ids of the master keys that the shares need.
@@ -148,7 +172,8 @@ const fn order(position: Mark) -> (i64, i64) {
     (position.state_sequence, position.sequence)
 }
 
-/// Leaves out the idempotency keys and the spent session ids, which grow without bound.
+/// Leaves out what grows without bound: the idempotency keys, which have their own files, and the
+/// spent session ids.
 fn select_records(sql: &mut dyn SqlConnection, wallet: &str) -> Result<Vec<RecordRow>> {
     let idempotency_prefix = format!("ledger.{wallet}.");
     // In ascending order. No name has the byte 255, so the last entry only ends the last range.
@@ -158,15 +183,25 @@ fn select_records(sql: &mut dyn SqlConnection, wallet: &str) -> Result<Vec<Recor
     let mut records = Vec::new();
     let mut start = Vec::new();
     for prefix in skipped {
-        let range = [Bytes(wallet.as_bytes()), Bytes(&start), Bytes(prefix)];
-        for mut row in sql.query(SELECT_RANGE, &range)? {
-            records.push(RecordRow {
-                name: row.bytes()?.to_vec(),
-                epoch_key: row.bytes()?.to_vec(),
-                value: row.bytes()?.to_vec(),
-            });
-        }
+        records.extend(select_range(sql, wallet, &start, prefix)?);
         start = [prefix, &[u8::MAX]].concat();
+    }
+    Ok(records)
+}
+
+pub(super) fn select_range(
+    sql: &mut dyn SqlConnection,
+    wallet: &str,
+    start: &[u8],
+    end: &[u8],
+) -> Result<Vec<RecordRow>> {
+    let mut records = Vec::new();
+    for mut row in sql.query(SELECT_RANGE, &[Bytes(wallet.as_bytes()), Bytes(start), Bytes(end)])? {
+        records.push(RecordRow {
+            name: row.bytes()?.to_vec(),
+            epoch_key: row.bytes()?.to_vec(),
+            value: row.bytes()?.to_vec(),
+        });
     }
     Ok(records)
 }
