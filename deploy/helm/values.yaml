@@ -32,7 +32,7 @@ node:
     unlock: {kind: key-file, path: store.key}
   # The automatic backup, on a volume of its own.
   backup:
-    # Public keys from `quorate backup keygen`. Without any, the node writes no backups.
+    # Public keys from `quorate backup keygen`. Required.
     recipients: []
     # Choose a class that survives the loss of the store's volume.
     storage: {size: 5Gi, className: "", accessMode: ReadWriteOnce}

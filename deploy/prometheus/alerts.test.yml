@@ -63,7 +63,7 @@ tests:
       - {series: 'quorate_policy_pending_version{job="quorate",instance="a"}', values: 0+0x29 2+0x30}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuoratePolicyWaits"})', exp_samples: []}
-      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuoratePolicyWaits",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuoratePolicyWaits",alertstate="firing",severity="critical"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
       - {series: 'quorate_credentials_suspended{job="quorate",instance="a"}', values: 0+0x29 1+0x30}

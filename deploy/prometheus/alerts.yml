@@ -59,9 +59,10 @@ groups:
         annotations:
           summary: "Signing is stopped by a freeze"
           runbook: docs/runbooks/alerts.md#quoratefrozen
+      # The time for a veto can pass within a weekend.
       - alert: QuoratePolicyWaits
         expr: max by (job) (quorate_policy_pending_version) > 0
-        labels: {severity: warning}
+        labels: {severity: critical}
         annotations:
           summary: "Policy version {{ $value }} is waiting for its delay or its certificate"
           runbook: docs/runbooks/alerts.md#quoratepolicywaits

@@ -29,6 +29,10 @@ use crate::world::{QUORATE, poll_blocking, set_pool_entries};
 /// Stands in for `systemctl`. It records its arguments, and the test starts the units.
 const SYSTEMCTL: &str = "#!/bin/sh\necho \"$*\" >>\"$HOME/../systemctl.calls\"\n";
 
+/// The flags of a later node that is never started, so that any policy's hash will do.
+const JOIN: &str =
+    "--join --policy 1111111111111111111111111111111111111111111111111111111111111111";
+
 /// Timeout for one command in seconds, so that an unexpected question fails the test.
 const COMMAND_TIMEOUT_SECONDS: &str = "180";
 

@@ -230,11 +230,26 @@ async fn a_node_with_shared_public_files_gets_its_own_copies() {
 }
 
 #[test]
+fn no_command_creates_a_joining_node_without_a_policy_hash() {
+    let home = cluster();
+    for line in [
+        "setup host --cluster-id c-1 --node host --join",
+        "setup node host --cluster-id c-1 --join",
+        "node init --dir host --cluster c/cluster.toml",
+        "node enroll --dir c --minority-threshold",
+    ] {
+        let words = Vec::from_iter(line.split(' '));
+        assert_output(&quorate(home.path(), &words), 2, "--policy");
+    }
+    assert!(!home.path().join("host").exists() && !home.path().join("c/node-4").exists());
+}
+
+#[test]
 fn a_store_that_was_made_on_its_host_is_enrolled_by_its_public_keys() {
     let (home, other) = (cluster(), cluster());
     let home = home.path();
     let init = ["node", "init", "--json", "--dir", "host", "--cluster", "c/cluster.toml"];
-    let made = ok(&quorate(home, &init));
+    let made = ok(&quorate(home, &[&init[..], &["--policy", &"11".repeat(32)]].concat()));
     let enroll = |dir: &Path, from: &str| {
         let dir = dir.join("c");
         let usual = ["node", "enroll", "--json", "--minority-threshold"];

@@ -191,6 +191,10 @@ impl GuideUser {
             let id = &self.json(&["proposal", "list"])["waiting"][0]["id"];
             self.placeholders.insert("OPERATION", id.as_str().expect("an id").to_owned());
         }
+        if words.contains(&"HASH") {
+            let hash = &self.json(&["policy", "show"])["hash"];
+            self.placeholders.insert("HASH", hash.as_str().expect("a hash").to_owned());
+        }
         let fill = |word| self.placeholders.get(word).map_or(word, String::as_str);
         Vec::from_iter(words.iter().copied().map(fill)).join(" ")
     }

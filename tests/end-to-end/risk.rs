@@ -132,7 +132,7 @@ async fn a_first_payment_waits_for_approval_and_the_replay_lists_it() {
     let second = submit(&mut world, "second").await;
     world.wait_for_status(&second, is_released).await;
 
-    let wallet = world.client.wallet("opaque").await.expect("the wallet");
+    let wallet = world.client.confirmed_wallet("opaque").await.expect("the wallet");
     let message = wallet.opaque_message(b"any").expect("an opaque wallet");
     let order = Order::new("opaque", message, "opaque", sample::INITIATOR);
     let opaque = world.client.prepare(&order, &world.initiator).await.expect("a valid request");

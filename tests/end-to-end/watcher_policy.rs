@@ -13,6 +13,7 @@ use crate::{
 };
 
 const UNCONFIRMED: &str = "only 1 of the 2 required nodes confirm the policy";
+const STARTED: &str = "watcher started";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watcher_takes_no_wallet_from_the_coordinator_alone() {
@@ -41,4 +42,24 @@ async fn a_watcher_takes_no_wallet_from_the_coordinator_alone() {
     watcher.start().expect("a process");
     let log = async || fs::read_to_string(watcher.log()).unwrap_or_default();
     poll(log, |log| log.contains(UNCONFIRMED)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watcher_opens_books_on_a_main_network_only_at_a_stated_block() {
+    let world = TestCluster::new(1_000, 1_000).await;
+    until_confirmed(&world.cluster, WALLET, 3).await;
+    let mut watcher = Watched::create(&world.cluster).await.process;
+    let closed_port = free_address().expect("a port");
+
+    for (setting, expected) in [("", "set its start_block"), ("start_block = 7", STARTED)] {
+        let tables = format!(
+            "[watch]\n[chain.eth]\nid = \"ethereum:1\"\n{setting}\n\
+             [endpoint.closed]\nchain = \"eth\"\nurl = \"http://{closed_port}\"\n"
+        );
+        watcher.configure(&tables).expect("a configuration");
+        watcher.start().expect("a process");
+        let log = async || fs::read_to_string(watcher.log()).unwrap_or_default();
+        let log = poll(log, |log| log.contains(expected) || log.contains(STARTED)).await;
+        assert!(log.contains(expected), "{log}");
+    }
 }

@@ -6,7 +6,7 @@ mod endpoint;
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
 use quorate_host::settings::Reader;
-use quorate_policy::{chain::Chain, payload::MAX_CLAIMS};
+use quorate_policy::{chain::Chain, installed::networks::is_test_network, payload::MAX_CLAIMS};
 
 use self::defaults::ChainDefaults;
 pub(crate) use self::endpoint::{Credentials, EndpointSettings};
@@ -159,7 +159,7 @@ fn read_chain(
         }
         chain
     });
-    let rpc = read_rpc(reader, table, endpoints);
+    let rpc = read_rpc(reader, table, chain, endpoints);
     let defaults = chain.map_or(ChainDefaults::GENERIC, ChainDefaults::of);
 
     let mut duration = |key, default, min, max| {
@@ -206,6 +206,7 @@ fn read_chain(
 fn read_rpc(
     reader: &mut Reader<'_>,
     table: &str,
+    chain: Option<Chain>,
     endpoints: Vec<Option<EndpointSettings>>,
 ) -> Option<RpcSettings> {
     let count = endpoints.len();
@@ -216,9 +217,9 @@ fn read_rpc(
         reader.complain(table, "id", message);
     }
 
-    let default = u64::try_from(majority(count)).unwrap_or(1);
     let most = u64::try_from(count.max(1)).unwrap_or(1);
-    let quorum = reader.integer(table, "quorum", Some(default), 1, most);
+    // Zero stands for a missing key.
+    let quorum = reader.integer(table, "quorum", Some(0), 1, most);
     let timeout = reader.duration(table, "timeout", DEFAULT_TIMEOUT_MS, 100, 300_000);
 
     let endpoints: Vec<EndpointSettings> = endpoints.into_iter().collect::<Option<_>>()?;
@@ -233,9 +234,22 @@ fn read_rpc(
         }
     }
 
+    // A provider that is believed alone could forge a deposit, or the outcome of a transfer.
+    if let [only] = endpoints.as_slice()
+        && !only.is_local()
+        && quorum == Some(0)
+        && chain.is_some_and(|chain| !is_test_network(chain))
+    {
+        let message = format!(
+            "[{table}] has one endpoint, which could report false payments; add independent ones, or set quorum = 1 if it is your own node"
+        );
+        reader.complain(table, "id", message);
+    }
+
+    let quorum = usize::try_from(quorum?).ok()?;
     Some(RpcSettings {
         endpoints,
-        quorum: usize::try_from(quorum?).ok()?,
+        quorum: if quorum == 0 { majority(count) } else { quorum },
         timeout: Duration::from_millis(timeout?),
         connections: CONNECTIONS,
     })

@@ -250,6 +250,7 @@ async fn run_watcher(
         }
 
         database.transact(store::followers::forget_stale_reports).await?;
+        follower::check_start_blocks(&chains, &database).await?;
         follower::skip_blocks(&chains, &followers, &database).await?;
         database.transact(store::retries::make_newest_due).await?;
         database.transact(store::outflows::make_matched_due).await?;

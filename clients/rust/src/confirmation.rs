@@ -2,14 +2,18 @@
 //!
 //! The nodes sign the hash of the policy in force for a fresh challenge. That policy gives a
 //! wallet's chain, key id, path and deposit range, and the nodes' confirmations bind the key id to
-//! a public key.
+//! a public key. The same reports say which shares have a backup.
 
 use std::collections::BTreeMap;
 
 use quorate_policy::{
     chain::Chain, child_range::ChildRange, cluster::MAX_NODES, document::PolicyHash,
 };
-use quorate_proto::{keys::DerivationPath, v1, verdict::Assessment};
+use quorate_proto::{
+    keys::DerivationPath,
+    v1,
+    verdict::{Assessment, BackupShortage, ReportedShares},
+};
 use toml::de::{DeTable, DeValue};
 
 use crate::{
@@ -27,6 +31,21 @@ pub(crate) struct ConfirmedWallet {
     pub(crate) range: Option<ChildRange>,
     /// The highest watched deposit index that the coordinator last reported.
     pub(crate) last_watched: Option<u32>,
+    backup_shortage: Option<BackupShortage>,
+}
+
+impl ConfirmedWallet {
+    /// Fails if funds at the wallet's addresses could be lost with the nodes.
+    pub(crate) fn require_backups(&self) -> Result<(), Error> {
+        let Some(BackupShortage { backed_up, needed }) = self.backup_shortage else {
+            return Ok(());
+        };
+        let message = format!(
+            "only {backed_up} of the {needed} shares that rebuild the key of wallet {} have a backup, so its funds could be lost; run `quorate status`, which says what each node's backup lacks",
+            self.wallet.id
+        );
+        Err(Retry::Unavailable { message }.into())
+    }
 }
 
 /// The keys of a policy's `[[wallet]]` table on which addresses depend.
@@ -42,9 +61,20 @@ impl Client {
     /// Returns the wallets of the active policy, as a threshold of nodes confirm them.
     ///
     /// # Errors
-    /// [`Error::Retry`] if too few nodes confirm the policy or a key, [`Error::Stop`] if the
-    /// coordinator contradicts them.
+    /// [`Error::Retry`] if too few nodes confirm the policy or a key or, except on a test network,
+    /// have backed up that key. [`Error::Stop`] if the coordinator contradicts them.
     pub async fn wallets(&self) -> Result<Vec<Wallet>, Error> {
+        let confirmed = with_retries(|| self.confirm_wallets(None)).await?;
+        confirmed.iter().try_for_each(ConfirmedWallet::require_backups)?;
+        Ok(confirmed.into_iter().map(|confirmed| confirmed.wallet).collect())
+    }
+
+    /// Like [`wallets`](Self::wallets), but also without backups. Never hand out their addresses.
+    ///
+    /// # Errors
+    /// As [`wallets`](Self::wallets).
+    #[doc(hidden)]
+    pub async fn confirmed_wallets(&self) -> Result<Vec<Wallet>, Error> {
         let confirmed = with_retries(|| self.confirm_wallets(None)).await?;
         Ok(confirmed.into_iter().map(|confirmed| confirmed.wallet).collect())
     }
@@ -58,12 +88,18 @@ impl Client {
     /// otherwise as [`wallets`](Self::wallets).
     pub async fn wallet(&self, id: &str) -> Result<Wallet, Error> {
         let wallet = self.confirmed_wallet(id).await?;
+        let main_id = id.split_once('/').map_or(id, |(main_id, _)| main_id);
+        // Backups may have been made since the wallet was cached.
+        if self.cached_confirmation(main_id).is_some_and(|cached| cached.backup_shortage.is_some())
+        {
+            self.confirm_wallet(main_id).await?.require_backups()?;
+        }
         self.require_watched(id).await?;
         Ok(wallet)
     }
 
-    /// Like [`wallet`](Self::wallet), but also beyond the watched range, so that funds there can be
-    /// spent. Never hand out its address for deposits.
+    /// Like [`wallet`](Self::wallet), but also beyond the watched range and without backups, so that
+    /// funds can always be spent. Never hand out its address for deposits.
     ///
     /// # Errors
     /// As [`wallet`](Self::wallet).
@@ -105,12 +141,15 @@ impl Client {
                 return Ok(Vec::new());
             }
 
-            let mut in_policy = read_wallets(&self.confirmed_policy().await?)?;
+            let (policy, shares) = self.confirm_policy().await?;
+            let mut in_policy = read_wallets(&policy)?;
             let mut confirmed = Vec::new();
             for info in reported {
                 // The policy may have lost the wallet since it was listed.
                 if let Some(expected) = in_policy.remove(&info.id) {
-                    confirmed.push(self.check_wallet(info, expected)?);
+                    let checked = self.check_wallet(info, expected)?;
+                    let backup_shortage = backup_shortage(&checked.wallet, &shares);
+                    confirmed.push(ConfirmedWallet { backup_shortage, ..checked });
                 }
             }
             Ok(confirmed)
@@ -145,6 +184,12 @@ impl Client {
     /// [`Error::Retry`] if too few nodes confirm the coordinator's policy.
     #[doc(hidden)]
     pub async fn confirmed_policy(&self) -> Result<Vec<u8>, Error> {
+        let (policy, _) = self.confirm_policy().await?;
+        Ok(policy)
+    }
+
+    /// Returns the confirmed policy, and the shares that the nodes report with it.
+    async fn confirm_policy(&self) -> Result<(Vec<u8>, ReportedShares), Error> {
         let document = self.policy(0).await?.document;
         let mut challenge = [0; 32];
         getrandom::fill(&mut challenge).map_err(|error| Retry::Unavailable {
@@ -156,7 +201,7 @@ impl Client {
         let reports = Assessment::new(self.cluster(), None, &challenge, &evidence).reports;
         let count = reports.iter().filter(|it| it.policy_hash[..] == hash.as_bytes()[..]).count();
         self.require_threshold(count, "the policy")?;
-        Ok(document.to_vec())
+        Ok((document.to_vec(), ReportedShares::new(&reports, self.cluster().threshold, None)))
     }
 
     /// Checks the coordinator's report on a wallet against the policy and the key's confirmations.
@@ -182,7 +227,12 @@ impl Client {
         if wallet.key.is_some() {
             self.require_threshold(confirmations, &format!("the key of wallet {}", wallet.id))?;
         }
-        Ok(ConfirmedWallet { wallet, range: expected.range, last_watched: None })
+        Ok(ConfirmedWallet {
+            wallet,
+            range: expected.range,
+            last_watched: None,
+            backup_shortage: None,
+        })
     }
 
     /// A threshold of nodes includes an honest one.
@@ -196,6 +246,13 @@ impl Client {
         );
         Err(Retry::Unavailable { message }.into())
     }
+}
+
+/// Returns the shortage of a wallet's backups. A wallet without a key, or on a chain that this build
+/// lacks, has no address to fund.
+fn backup_shortage(wallet: &Wallet, shares: &ReportedShares) -> Option<BackupShortage> {
+    let key_threshold = wallet.key.as_ref()?.package().params().threshold();
+    shares.backup_shortage(&wallet.key_id, key_threshold, Chain::parse(&wallet.chain).ok()?)
 }
 
 pub(crate) fn unknown_wallet(id: &str) -> Error {

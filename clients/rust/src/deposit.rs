@@ -92,6 +92,7 @@ impl Client {
     /// [`wallet`](Self::wallet).
     pub async fn deposit_addresses(&self, wallet: &str) -> Result<DepositAddresses, Error> {
         let confirmed = self.confirm_wallet(wallet).await?;
+        confirmed.require_backups()?;
         let range = confirmed.range.ok_or_else(|| no_range(wallet))?;
         let addresses = addresses_of(&confirmed.wallet, range)?;
         Ok(DepositAddresses { last_watched: self.last_watched_index(wallet).await?, ..addresses })

@@ -60,7 +60,8 @@ impl Signer {
     /// requesting machine or person.
     ///
     /// # Errors
-    /// As [`Client::wallet`], because the signer's address needs the nodes' confirmation.
+    /// As [`Client::wallet`], because the signer's address needs the nodes' confirmation. It needs
+    /// no backups.
     pub async fn new(
         client: Client,
         wallet: &str,

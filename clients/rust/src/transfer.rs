@@ -309,7 +309,7 @@ impl Client {
             ("", _, Some(child)) => {
                 self.confirmed_wallet(&format!("{}/{child}", selector.wallet)).await?.address
             }
-            ("", Some(_), None) => self.wallet(selector.wallet).await?.address,
+            ("", Some(_), None) => self.confirmed_wallet(selector.wallet).await?.address,
             ("", None, None) => return Err(malformed("the recipient is empty")),
             (given, ..) => given.to_owned(),
         };

@@ -6,6 +6,7 @@ Names do not contain the release's, so that Helm refuses to install a service tw
 {{- define "quorate.services" -}}
 {{- with .Values.node }}{{ if .enabled }}
 {{- if not .index }}{{ fail "node.index is not set; set it to the node's number in the cluster file" }}{{ end }}
+{{- if not (.backup).recipients }}{{ fail "node.backup.recipients is empty; add the public key from `quorate backup keygen`" }}{{ end }}
 node:
   name: quorate-node-{{ int .index }}
   image: {{ required "images.node is not set; set it to your build of the Containerfile's target `node`" $.Values.images.node | quote }}
@@ -15,9 +16,7 @@ node:
     index: {{ int .index }}
     store: /data/node.db
     export_consents: /data/consents
-    {{- with (.backup).recipients }}
-    backup: {folder: /backups, recipients: {{ join " " . | quote }}}
-    {{- end }}
+    backup: {folder: /backups, recipients: {{ join " " .backup.recipients | quote }}}
 {{- end }}{{ end }}
 {{- with .Values.coordinator }}{{ if .enabled }}
 coordinator:

@@ -1,6 +1,6 @@
 {{- /* Not a claim template: Kubernetes refuses to add one to an existing StatefulSet. */}}
 {{- $node := (include "quorate.services" . | fromYaml).node }}
-{{- if and $node $node.owned.backup }}
+{{- if $node }}
 {{- $storage := .Values.node.backup.storage }}
 apiVersion: v1
 kind: PersistentVolumeClaim

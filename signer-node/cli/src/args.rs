@@ -70,7 +70,9 @@ pub(crate) enum Command {
 #[derive(Debug, Subcommand)]
 pub enum StoreCommand {
     /// Create a new node's store and identity on its own host, for `node enroll --from`
-    #[command(after_help = "Examples:\n  quorate node init --dir new-node --cluster cluster.toml")]
+    #[command(
+        after_help = "Examples:\n  quorate node init --dir new-node --cluster cluster.toml --policy 9c41…"
+    )]
     Init(InitArgs),
     /// Manage the seals that unlock the node's store: HSMs, a TPM, transit engines, files, printed
     /// parts
@@ -153,7 +155,7 @@ pub struct InitArgs {
     pub(crate) dir: PathBuf,
     /// The hash of the policy in force, from a governor; the node accepts only a history with it
     #[arg(long, value_name = "HASH", value_parser = parse_policy_hash)]
-    pub(crate) policy: Option<PolicyHash>,
+    pub(crate) policy: PolicyHash,
 }
 
 /// `quorate-node clock`.

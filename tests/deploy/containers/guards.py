@@ -8,10 +8,11 @@ from kubelet import Pod, get
 from shell import ROOT, is_refused, run, wait_for
 
 CHART = f"{ROOT}/deploy/helm"
+RECOVERY_KEY = "ab" * 32
 
 
 def check_values() -> None:
-    valid = "node.enabled=true,node.index=1,images.node=image"
+    valid = f"node.enabled=true,node.index=1,images.node=image,node.backup.recipients={{{RECOVERY_KEY}}}"
     run(f"helm lint --strict --kube-version 1.32.0 {CHART} --set {valid}")
     for values, reason in [
         ("node.enabled=false", "no service is enabled"),
@@ -20,6 +21,7 @@ def check_values() -> None:
         ("node.replicas=2", "replicas"),
         ("node.storage.accessMode=ReadWriteMany", "accessMode"),
         ("node.backup.recipients={recovery.key}", "recipients"),
+        ("node.backup.recipients=null", "node.backup.recipients is empty"),
         ("node.config.store=other.db", "node.config.store is set by the chart"),
         ("node.config.metrics.listen=127.0.0.1:1", "node.config.metrics.listen has another port"),
         ("node.podTemplate.serviceAccountName=kms", "serviceAccountName"),

@@ -58,6 +58,7 @@ class Installation:
             text = text.replace("namespace quorate", f"namespace {organisation}")
             text = text.replace("RECOVERY_KEY", self.recovery_key)
             text = text.replace("--values node.yaml", f"--values node.yaml {OVERRIDES[organisation]}")
+            text = text.replace("start_block: 21000000", "start_block: 1")
             text = text.replace("--before 400d", "--keep 1")
             return text.replace("deploy/helm", f"{guards.CHART} {MONITORING}")
 
@@ -89,10 +90,10 @@ def found() -> None:
         quorate setup assemble {{north,south,east,main,alice,bob,olga,payroll}}.request \
             --threshold 2 --genesis-min 2 --out founding
         cp founding/cluster.toml authority/
-        echo https://rpc.example.com >east/provider.url
-        chmod 600 east/provider.url
+        for name in a b c; do echo "https://rpc.example.com/?$name" >east/$name.url; done
+        chmod 600 east/*.url
         for role in relayer watcher; do
-            quorate relayer init --role $role {cluster} --dir east/$role --endpoint ethereum:1=@east/provider.url
+            quorate relayer init --role $role {cluster} --dir east/$role --endpoint=ethereum:1=@east/{{a,b,c}}.url
         done
     """)
     fingerprint = json.loads(run("quorate setup review --dir authority --json"))["fingerprint"]

@@ -5,7 +5,7 @@ import json
 import tomllib
 from typing import Any
 
-from guards import CHART
+from guards import CHART, RECOVERY_KEY
 from kubelet import ASSIGNED_ID, Pod, get
 from shell import run
 
@@ -20,7 +20,7 @@ def install(**values: object) -> str:
 
 
 def node(**values: object) -> dict[str, object]:
-    return {"enabled": True, "index": 1, "admissionPolicy": False, **values}
+    return {"enabled": True, "index": 1, "admissionPolicy": False, "backup": {"recipients": [RECOVERY_KEY]}, **values}
 
 
 def template(service: str) -> Any:
@@ -58,7 +58,8 @@ def check_merge() -> None:
     assert host_rule["topologyKey"] == "kubernetes.io/hostname" and zone_rule == ZONE_RULE
     merged, sidecar = pod["spec"]["containers"]
     assert merged["env"] == container["env"] and sidecar["name"] == "agent"
-    assert [mount["mountPath"] for mount in merged["volumeMounts"]] == ["/etc/quorate", "/data", "/tmp", "/home"]
+    mounts = [mount["mountPath"] for mount in merged["volumeMounts"]]
+    assert mounts == ["/etc/quorate", "/data", "/backups", "/tmp", "/home"]
     assert merged["readinessProbe"]["periodSeconds"] == 7 and "livenessProbe" not in merged
 
     install(node=node(podTemplate=override, maintenance=True))

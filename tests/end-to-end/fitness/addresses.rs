@@ -2,15 +2,17 @@
 
 use std::fs;
 
+use quorate_client::Error;
 use quorate_founding::sample::SampleWallet;
 use quorate_proto::v1::{ListWalletsQuery, PolicyInfo, quorate_client::QuorateClient};
+use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 
 use super::{LyingCoordinator, backup_table, long_lived_cluster, start_with_wallet, until_verdict};
 use crate::{
     verbs::{run, run_ok, text_of},
     watched::Watched,
-    world::{PAYEE, reconfigure_nodes, until_confirmed},
+    world::{PAYEE, poll, reconfigure_nodes, until_confirmed},
 };
 
 const BY_WALLET: [&str; 2] = ["key address --wallet hot", "wallet list"];
@@ -164,4 +166,41 @@ async fn an_address_on_a_main_network_needs_backups_that_rebuild_its_key() {
     text_of(root, &format!("{late} --policy {}", "ab".repeat(32)), 6);
     let offline = run_ok(root, &format!("{late} --policy {hash}"));
     assert_eq!(offline["addresses"][0]["address"], address);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_rust_client_gives_an_address_on_a_main_network_only_with_backups() {
+    let (mut cluster, _dir) = long_lived_cluster();
+    let root = &cluster.layout().root().to_owned();
+    cluster.start().await.expect("all services come up");
+    let key = cluster.create_key("hot").await.expect("a key");
+    let mut sample = cluster.made().sample.clone();
+    sample.wallets.push(SampleWallet::solana("hot", key.id, ("payee", PAYEE), (1_000, 1), "1s"));
+    let text = sample.render().replace("solana:localnet", "solana:mainnet");
+    let text = text.edit("path = \"m\"", "path = \"m\"\nchildren = \"m/1/*\"");
+    cluster.install_text(&sample, &text).await.expect("the policy");
+    until_confirmed(&cluster, "hot", 3).await;
+
+    // Funds that are already there can still be spent.
+    let client = cluster.client("client").await.expect("a client");
+    let sender = client.confirmed_wallet("hot/7").await.expect("a wallet");
+    assert_eq!(sender.chain, "solana:mainnet");
+    let refusals = [
+        client.wallet("hot").await.err(),
+        client.wallet("hot/7").await.err(),
+        client.wallets().await.err(),
+        client.deposit_addresses("hot").await.err(),
+    ];
+    for refusal in refusals {
+        let Some(Error::Retry(cause)) = refusal else { panic!("{refusal:?}") };
+        assert!(cause.to_string().contains("only 0 of the 2 shares"), "{cause}");
+    }
+
+    let table = backup_table(root);
+    fs::create_dir(root.join("backups")).expect("a new folder");
+    reconfigure_nodes(&mut cluster, |config| format!("{config}{table}")).await;
+    let wallet = poll(async || client.wallet("hot/7").await, Result::is_ok).await;
+    assert_eq!(wallet.expect("a wallet").address, sender.address);
+    let deposits = client.deposit_addresses("hot").await.expect("a range");
+    assert_eq!(deposits.address(7), Ok(sender.address));
 }

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 
-use super::contains;
+use super::{JOIN, contains};
 use crate::verbs::{assert_output, ok, run_json, text_of};
 
 const FOUNDERS: &str = "n1.request n2.request n3.request main.request alice.request bob.request";
@@ -250,7 +250,7 @@ fn later_nodes_renewals_and_pin_changes_use_requests() {
     let enroll = "node enroll --dir ca --minority-threshold --from";
     it.party("node early", "");
     it.refused(&format!("{enroll} early.request"), 3, "--join");
-    let code = it.party("node n4", "--join")["code"].as_str().expect("a code").to_owned();
+    let code = it.party("node n4", JOIN)["code"].as_str().expect("a code").to_owned();
     it.refused(
         &format!("setup assemble {FOUNDERS} n4.request {QUORUMS} --out bad"),
         3,

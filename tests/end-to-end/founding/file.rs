@@ -14,6 +14,7 @@ use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 use toml::{Table, value::Array};
 
+use super::JOIN;
 use crate::{
     verbs::{assert_output, expect_exit, ok},
     world::QUORATE,
@@ -126,7 +127,7 @@ impl Founding {
     /// Creates the joining node `name` on its own host, and enrolls it.
     fn enroll(&self, name: &str, flags: &str) -> Output {
         if !self.path(name).exists() {
-            self.create(name, &format!("--node {name} --join"));
+            self.create(name, &format!("--node {name} {JOIN}"));
         }
         let from = format!("--from ../{name}/{name}.requests");
         self.run("ca", &format!("node enroll {from} --dir authority {flags}"))
@@ -349,7 +350,7 @@ fn an_added_party_is_noticed_wherever_it_is_listed() {
     }
 
     // A joining node must not turn the founding into an update, which has no count.
-    it.create("late", "--node late --join");
+    it.create("late", &format!("--node late {JOIN}"));
     let forged = it.forge("ca/cluster.founding", |file| {
         list(file, "hosts").push(it.read("late/late.requests").into());
     });
@@ -569,7 +570,7 @@ fn a_joining_node_gets_the_next_file_and_other_hosts_see_the_difference() {
 fn a_later_file_cannot_change_the_founders_the_ca_or_the_recovery_key() {
     let it = Founding::accepted();
     it.create("mallory", "--backend mallory");
-    it.create("fourth", "--node fourth --join");
+    it.create("fourth", &format!("--node fourth {JOIN}"));
     let mut smuggled = it.table("fourth/fourth.requests");
     list(&mut smuggled, "requests").push(it.read("mallory/mallory.request").into());
     it.write("ca/smuggled.requests", smuggled.to_string());
@@ -590,7 +591,7 @@ fn a_later_file_cannot_change_the_founders_the_ca_or_the_recovery_key() {
         edit_cluster(file, |cluster| cluster.coordinator.pins.push([7; 32]));
     });
     assert_output(&it.accept("south", forged), SECURITY, "changes the coordinators");
-    it.create("intruder", "--node fourth --join");
+    it.create("intruder", &format!("--node fourth {JOIN}"));
     let intruder = it.table("intruder/fourth.request");
     let forged = it.forge("fourth/fourth.founding", |file| {
         let identity = intruder["identity"].as_str().expect("a key");

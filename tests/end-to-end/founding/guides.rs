@@ -56,12 +56,16 @@ impl Readers {
         let log = founders.base.path().join("anvil.log");
         let chain = runtime.block_on(Anvil::start(&anvil, &log)).expect("anvil starts");
 
-        founders.write("fifth", "a.url", chain.url());
+        for name in ["a.url", "b.url", "c.url"] {
+            founders.write("fifth", name, format!("{}/?{name}", chain.url()));
+        }
         for (word, value) in [
             ("ADDRESS", RECIPIENT),
             ("HOSTS", "5"),
             ("ethereum:1", "ethereum:31337"),
             ("ethereum:1=@a.url", "ethereum:31337=@a.url"),
+            ("ethereum:1=@b.url", "ethereum:31337=@b.url"),
+            ("ethereum:1=@c.url", "ethereum:31337=@c.url"),
         ] {
             founders.placeholders.insert(word, value.to_owned());
         }

@@ -197,6 +197,7 @@ fn a_mistake_in_setup_host_creates_nothing() {
         ("--relayer relayer", "--endpoint"),
         ("--relayer relayer --endpoint nonsense", "--endpoint number 1"),
         ("--relayer north --endpoint ethereum:1=http://127.0.0.1:1", "two parties are named north"),
+        ("--relayer relayer --endpoint ethereum:1=https://rpc.example", "has one endpoint"),
         ("--join --governor alice", "cannot be used"),
     ] {
         let line = format!("setup host --cluster-id c-1 --node north {flags}");

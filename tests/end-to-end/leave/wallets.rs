@@ -41,6 +41,7 @@ fn a_wallet_is_recovered_at_the_addresses_that_received_its_funds() {
     // The archive's books have these two addresses.
     let output = run_json(dir, &format!("backup recover {SOURCE} --wallet eth --out eth"));
     assert_output(&output, 0, "skipped backups/cut.records");
+    assert_output(&output, 0, "Keep the originals");
     let found = ok(&output);
     assert_eq!(found["address"], "0xcD6c1E2e6BBf12Ac7413595AEDCBB56FBAb067a2");
     assert_eq!(

@@ -105,7 +105,7 @@ async fn on_ethereum_a_watcher_takes_30000_calls_a_day_and_a_stuck_account_10_a_
     deployment.chain.call("evm_setIntervalMining", json!([12])).await;
     deployment.providers[0].relayer.set(Profile::DroppingBroadcasts);
     NO_RECONCILIATION.clone_into(&mut deployment.watcher_tables);
-    deployment.start("", "").await;
+    deployment.start("start_block = 1", "").await;
     for group in sweeps.chunks(3) {
         deployment.has_problem(group[0], "no_funds").await;
         deployment.has_problem(group[1], "fee_above_cap").await;

@@ -64,12 +64,19 @@ impl EndpointSettings {
         Ok(Self { name, target, credentials: Arc::new(credentials), calls_per_second: None })
     }
 
+    /// Returns whether it is on this machine, the only one to which `http://` may lead.
+    pub(super) fn is_local(&self) -> bool {
+        self.credentials.url.starts_with("http://")
+    }
+
     /// Returns the most calls a second.
     pub fn call_ceiling(&self, chain: Chain) -> u32 {
         let defaults = ChainDefaults::of(chain);
-        let is_local = self.credentials.url.starts_with("http://");
-        let default =
-            if is_local { defaults.local_calls_per_second } else { defaults.calls_per_second };
+        let default = if self.is_local() {
+            defaults.local_calls_per_second
+        } else {
+            defaults.calls_per_second
+        };
         self.calls_per_second.unwrap_or(default)
     }
 

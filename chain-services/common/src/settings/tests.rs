@@ -38,6 +38,26 @@ fn mistakes_are_named_without_quoting_a_url() {
 }
 
 #[test]
+fn a_main_network_does_not_rest_on_one_remote_endpoint_by_default() {
+    let remote = endpoint("a", "url = \"https://rpc.example\"");
+    let local = endpoint("b", "url = \"http://127.0.0.1:8545\"");
+    let examine = |text: String| Config::examine_text(Path::new("r.toml"), &text);
+
+    let (_, problems) = examine(format!("{HEAD}{remote}"));
+    assert!(format!("{problems:?}").contains("has one endpoint"), "{problems:?}");
+    for (text, quorum) in [
+        (format!("{HEAD}{remote}{local}"), 2),
+        (format!("{HEAD}{local}"), 1),
+        (format!("{HEAD}quorum = 1\n{remote}"), 1),
+        (format!("{}{remote}", HEAD.replace("ethereum:1", "ethereum:11155111")), 1),
+    ] {
+        let (config, problems) = examine(text);
+        assert!(problems.is_empty(), "{problems:?}");
+        assert_eq!(config.expect("a configuration").chains[0].rpc.quorum, quorum);
+    }
+}
+
+#[test]
 fn secret_files_must_be_private_and_stay_out_of_messages() {
     let dir = tempfile::tempdir().expect("a directory");
     let (path, file) = (dir.path().join("r.toml"), dir.path().join("url"));

@@ -274,7 +274,7 @@ impl Pass {
         key: String,
         default_lifetime: Duration,
     ) -> Result<Transfer, SweepError> {
-        let main = self.client.wallet(target.wallet_id()).await?;
+        let main = self.client.confirmed_wallet(target.wallet_id()).await?;
         let amount = written_amount(&self.policy, target.wallet.chain, target.asset, terms.amount);
 
         let mut transfer = Transfer::new(account, amount, main.address, key, &self.initiator.id);

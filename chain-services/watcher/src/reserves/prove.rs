@@ -253,7 +253,7 @@ async fn add_addresses(
 
     let Ok(id) = WalletId::parse(&wallet.id) else { return Ok(false) };
     let Some(children) = children_of(policy, &id) else { return Ok(false) };
-    let Some(key) = client.wallet(&wallet.id).await?.key else { return Ok(false) };
+    let Some(key) = client.confirmed_wallet(&wallet.id).await?.key else { return Ok(false) };
 
     // Funds beyond the watched range are reserves too.
     let range = DepositAddresses::new(key, &wallet.chain, &children.to_string())?;

@@ -22,6 +22,7 @@ use quorate_chain_common::{
     database::{Database, JournalError},
     service::RunError,
 };
+use quorate_policy::installed::networks::is_test_network;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -143,6 +144,26 @@ pub(super) async fn for_endpoints(
         });
     }
     Ok(followers)
+}
+
+/// Requires `start_block` for a main network that has not been read yet. No default is safe: a
+/// late start misses deposits, and an early one repeats those that another system has credited.
+pub(super) async fn check_start_blocks(
+    chains: &Chains,
+    database: &Database,
+) -> Result<(), RunError> {
+    for (settings, _) in chains.iter() {
+        let chain = settings.chain;
+        if settings.start_block.is_some() || is_test_network(chain) {
+            continue;
+        }
+        if !database.transact(move |tx| followers::has_position(tx, chain)).await? {
+            return Err(RunError::Config(format!(
+                "{chain} has no books yet; set its start_block to a block before the first deposit that is not credited, or to the newest if you have handed out no address"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Applies each chain's `skip_to_block`. That cannot be undone, so a quorum must have the block.

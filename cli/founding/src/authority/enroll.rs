@@ -91,8 +91,8 @@ impl ClusterDir {
             // Its store is already on its host.
             Some(entry) => entry,
             None => {
-                let keys =
-                    make_store(&dir, &cluster.cluster_id, StoreKind::Joining(options.policy))?;
+                let policy = options.policy.ok_or_else(|| Error::usage("pass --policy"))?;
+                let keys = make_store(&dir, &cluster.cluster_id, StoreKind::Joining(policy))?;
                 configure_backups(&self.layout, index)?;
                 NodeEntry { index, identity: keys.identity, exchange: keys.exchange }
             }

@@ -209,7 +209,7 @@ pub(crate) enum NodeCommand {
     #[command(after_help = "Examples:\n  quorate node resume 2")]
     Resume(NodeIndexArgs),
     /// Add a node to the cluster: certificate, sealed store and entry in the cluster file
-    #[command(after_help = "Examples:\n  quorate node enroll --dir custody")]
+    #[command(after_help = "Examples:\n  quorate node enroll --dir custody --policy 9c41…")]
     Enroll(NodeEnrollArgs),
     /// Replace a lost or distrusted node: reshare its keys, and propose the new quota holders
     #[command(
@@ -325,7 +325,7 @@ pub(crate) struct NodeEnrollArgs {
     pub(crate) recovery_key: Option<String>,
     /// The hash of the policy in force, from a governor; the node accepts only a history with it.
     /// With --from, name it where the store is created
-    #[arg(long, value_name = "HASH", value_parser = quorate_node_cli::args::parse_policy_hash, conflicts_with = "from")]
+    #[arg(long, value_name = "HASH", value_parser = quorate_node_cli::args::parse_policy_hash, conflicts_with = "from", required_unless_present = "from")]
     pub(crate) policy: Option<quorate_policy::document::PolicyHash>,
 }
 

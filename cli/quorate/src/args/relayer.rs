@@ -18,7 +18,7 @@ pub(crate) enum RelayerCommand {
     /// Create the keys, certificate request, configuration and policy fragment of a relayer,
     /// observer, watcher or sweeper, on its own host
     #[command(
-        after_help = "Examples:\n  quorate relayer init --role relayer --cluster-id c-5f0c81d2e4 --dir relayer --endpoint ethereum:1=http://127.0.0.1:8545 --endpoint ethereum:1=@a.url --endpoint ethereum:1=@b.url\n  quorate relayer init --role observer --cluster-id c-5f0c81d2e4 --endpoint ethereum:1=@c.url\n  quorate relayer init --role watcher --ca custody --endpoint ethereum:31337=http://127.0.0.1:8545 --webhook https://shop.example/hooks/quorate\n  quorate relayer init --role sweeper --ca custody --over \"0.1 ETH\" --over \"100 USDC\""
+        after_help = "Examples:\n  quorate relayer init --role relayer --cluster-id c-5f0c81d2e4 --dir relayer --endpoint ethereum:1=http://127.0.0.1:8545 --endpoint ethereum:1=@a.url --endpoint ethereum:1=@b.url\n  quorate relayer init --role observer --cluster-id c-5f0c81d2e4 --endpoint ethereum:1=@c.url --endpoint ethereum:1=@d.url\n  quorate relayer init --role watcher --ca custody --endpoint ethereum:31337=http://127.0.0.1:8545 --webhook https://shop.example/hooks/quorate\n  quorate relayer init --role sweeper --ca custody --over \"0.1 ETH\" --over \"100 USDC\""
     )]
     Init(Box<RelayerInitArgs>),
     /// Propose the services of policy fragments, with the rules for their gas and sweeps
@@ -117,7 +117,8 @@ pub(crate) struct RelayerInitArgs {
     /// Relayer, watcher: the journal [default: journal.db in the service's directory]
     #[arg(long, value_name = "FILE")]
     pub(crate) journal: Option<PathBuf>,
-    /// Watcher of one chain: the first block to read [default: the newest at its first start]
+    /// Watcher of one chain: the first block to read, from before its first deposit [default on a
+    /// test network: the newest at its first start]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1 << 53))]
     pub(crate) start_block: Option<u64>,
     /// Watcher: the number of deposit addresses to watch beyond the last one with a deposit

@@ -24,7 +24,7 @@ pub(crate) enum SetupCommand {
     /// Create the keys of all parties on this host, each in the directory ./NAME, and one file of
     /// their requests
     #[command(
-        after_help = "Examples:\n  quorate setup host --cluster-id c-5f0c81d2e4 --node east --governor carol --backend payroll\n  quorate setup host --cluster-id c-5f0c81d2e4 --node north --coordinator main --address coord.example.com:7443\n  quorate setup host --cluster-id c-5f0c81d2e4 --node fifth --relayer relayer --endpoint ethereum:1=@a.url\n  quorate setup host --cluster-id c-5f0c81d2e4 --node sixth --join --policy 9c41…"
+        after_help = "Examples:\n  quorate setup host --cluster-id c-5f0c81d2e4 --node east --governor carol --backend payroll\n  quorate setup host --cluster-id c-5f0c81d2e4 --node north --coordinator main --address coord.example.com:7443\n  quorate setup host --cluster-id c-5f0c81d2e4 --node fifth --relayer relayer --endpoint ethereum:1=@a.url --endpoint ethereum:1=@b.url\n  quorate setup host --cluster-id c-5f0c81d2e4 --node sixth --join --policy 9c41…"
     )]
     Host(SetupHostArgs),
     /// Create a node's keys and store on its own host, and its request file
@@ -35,7 +35,7 @@ pub(crate) enum SetupCommand {
         #[command(flatten)]
         party: PartyArgs,
         /// The node joins a cluster that is already in use, with `node enroll --from`
-        #[arg(long)]
+        #[arg(long, requires = "policy")]
         join: bool,
         /// The hash of the policy in force, from a governor; the joining node accepts only a
         /// history with it
@@ -238,7 +238,7 @@ pub(crate) struct SetupHostArgs {
     #[arg(long, value_name = "NAME", group = "parties")]
     pub(crate) node: Option<PrincipalId>,
     /// The node joins a cluster that is already in use, with `node enroll --from`
-    #[arg(long, requires = "node", conflicts_with_all = ["coordinator", "governor", "backend", "operator", "relayer"])]
+    #[arg(long, requires_all = ["node", "policy"], conflicts_with_all = ["coordinator", "governor", "backend", "operator", "relayer"])]
     pub(crate) join: bool,
     /// The hash of the policy in force, from a governor; the joining node accepts only a history
     /// with it

@@ -24,8 +24,10 @@ pub(super) async fn run(output: Output, command: &SetupCommand) -> Result<Reply,
         SetupCommand::Node { party, restore: Some(index), from: Some(from), .. } => {
             keys::restored_node(party, *index, from)
         }
-        SetupCommand::Node { party, join: false, .. } => keys::node(party, StoreKind::Founding),
-        SetupCommand::Node { party, policy, .. } => keys::node(party, StoreKind::Joining(*policy)),
+        SetupCommand::Node { party, join: true, policy: Some(policy), .. } => {
+            keys::node(party, StoreKind::Joining(*policy))
+        }
+        SetupCommand::Node { party, .. } => keys::node(party, StoreKind::Founding),
         SetupCommand::Coordinator(args) => keys::coordinator(args),
         SetupCommand::Governor(args) => keys::governor(args),
         SetupCommand::Approver(args) => keys::approver(args),

@@ -20,8 +20,7 @@ pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
     let id = &cluster.cluster_id;
 
     disk::new_dir(&args.dir)?;
-    let kind = StoreKind::Joining(args.policy);
-    let public = make_store(&args.dir, id, kind)?;
+    let public = make_store(&args.dir, id, StoreKind::Joining(args.policy))?;
     let identity = hex::encode(public.identity);
     let exchange = hex::encode(public.exchange);
 
@@ -43,7 +42,7 @@ pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
         file = file.display(),
     );
     let json = json!({"dir": args.dir, "file": file, "identity": identity});
-    Ok(Reply::new(human + kind.advice(), json))
+    Ok(Reply::new(human, json))
 }
 
 /// The role of a new store.
@@ -51,21 +50,9 @@ pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
 pub enum StoreKind {
     /// A founding node, which accepts the first policy.
     Founding,
-    /// A node that joins later. Its history must contain the policy version, if one is named.
-    Joining(Option<PolicyHash>),
-}
-
-impl StoreKind {
-    /// A line that recommends `--policy` for a joining node that lacks it; otherwise empty.
-    #[must_use]
-    pub const fn advice(self) -> &'static str {
-        match self {
-            Self::Joining(None) => {
-                "\nnote: without --policy, the node takes the word of any nodes in the cluster file, even retired ones"
-            }
-            _ => "",
-        }
-    }
+    /// A node that joins later. Its history must contain this policy version; otherwise the keys of
+    /// retired nodes could vouch for a false one.
+    Joining(PolicyHash),
 }
 
 /// Creates a node's store in `dir`, sealed with a new key file next to it.
@@ -80,7 +67,9 @@ pub fn make_store(
     let unlock = Unlock::KeyFile(store_key);
     match kind {
         StoreKind::Founding => create_store(&store, &unlock, cluster_id),
-        StoreKind::Joining(anchor) => create_joining_store(&store, &unlock, cluster_id, anchor),
+        StoreKind::Joining(anchor) => {
+            create_joining_store(&store, &unlock, cluster_id, Some(anchor))
+        }
     }
     .map_err(|e| Fail::failed(format_args!("store {}: {e}", store.display())))
 }

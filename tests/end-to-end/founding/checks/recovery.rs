@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::Ceremony;
+use super::{Ceremony, JOIN};
 
 /// The first three words of each line that a review marks as changed.
 fn changed(review: &Value) -> Vec<String> {
@@ -91,7 +91,7 @@ fn new_first_governors_need_their_flag_and_the_same_nodes() {
     }
     assert_eq!(it.read("r1/cluster.toml"), it.read("new/cluster.toml"));
 
-    it.party("node n4", "--join");
+    it.party("node n4", JOIN);
     it.ok("node enroll --minority-threshold --dir ca --from n4.request");
     it.refused("setup review ca/cluster.toml --dir alice --new-governors", 10, "also adds a node");
 }

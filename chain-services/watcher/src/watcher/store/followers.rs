@@ -189,6 +189,13 @@ pub(super) fn final_height(tx: &Tx<'_>, follower: i64) -> Stored<u64> {
     Ok(query_value(tx, select, named![follower])?.map_or(0, unsigned))
 }
 
+/// Returns whether a chain has books, or a follower that has begun to read it.
+pub(crate) fn has_position(tx: &Tx<'_>, chain: Chain) -> Stored<bool> {
+    let select = "SELECT EXISTS (SELECT 1 FROM ledger WHERE chain = :chain) \
+        OR EXISTS (SELECT 1 FROM follower WHERE chain = :chain AND next IS NOT NULL)";
+    Ok(query_value(tx, select, named![chain])?.unwrap_or(false))
+}
+
 /// Returns a follower's position, after moving it back to any block that it must still report. One
 /// without a position starts after the ledger's last final block, or at `start` without a ledger.
 pub(crate) fn open_cursor(tx: &Tx<'_>, follower: i64, start: u64) -> Stored<FollowerCursor> {

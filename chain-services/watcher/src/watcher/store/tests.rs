@@ -602,6 +602,8 @@ fn a_released_journal_keeps_its_position_and_gains_stalls_and_scans() {
         (followers::open_cursor(&tx, follower, 0).unwrap().next, stalls.len(), scans.len())
     };
     assert_eq!(start("old"), (7, 0, 0));
+    assert!(followers::has_position(&tx, CHAIN).unwrap());
+    assert!(!followers::has_position(&tx, Chain::Ethereum(10)).unwrap());
     stalls::save(&tx, &[1].into()).unwrap();
     approvals::save(&tx, CHAIN, &[(("old".into(), [1; 20]), Default::default())].into()).unwrap();
     assert_eq!([start("old"), start("new")], [(7, 1, 1), (7, 0, 0)]);

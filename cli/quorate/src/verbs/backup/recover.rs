@@ -17,7 +17,7 @@ use crate::{
     output::{Output, Progress, Reply},
 };
 
-const WARNING: &str = "WARNING: the whole key is now in one place. Anyone who gets this command's input files, or a secret that it writes, can sign alone, outside every policy and limit. Move the funds of every wallet of this key, then destroy the files.";
+const WARNING: &str = "WARNING: the whole key is now in one place. Anyone who gets this command's input files, or a secret that it writes, can sign alone, outside every policy and limit. Move the funds of every wallet of this key, then destroy what it wrote and the copies on this machine. Keep the originals offline, for late deposits and for addresses that this run left out.";
 
 pub(super) fn run(output: Output, args: &BackupRecoverArgs) -> Result<Reply, Fail> {
     quorate_node_cli::store::forbid_core_files()?;

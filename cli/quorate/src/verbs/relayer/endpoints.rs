@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_http::Target;
-use quorate_policy::chain::Chain;
+use quorate_policy::{chain::Chain, installed::networks::is_test_network};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -97,6 +97,17 @@ impl Endpoints {
                 let most =
                     format!("at most {MAX_CHAINS} chains with {MAX_PER_CHAIN} endpoints each");
                 return Err(usage(&format!("{most} are allowed")));
+            }
+        }
+
+        // The service would refuse such a configuration.
+        for Endpoint { chain, url, .. } in &all.0 {
+            let is_local = url.starts_with("http://");
+            if !is_local && !is_test_network(*chain) && all.of(*chain).count() == 1 {
+                let message =
+                    format!("{chain} has one endpoint, which could report false payments");
+                return Err(Fail::new(Exit::Usage, message)
+                    .hint("nothing was written; repeat --endpoint for three independent ones"));
             }
         }
         Ok(all)

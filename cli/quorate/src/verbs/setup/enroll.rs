@@ -1,7 +1,6 @@
 //! `quorate node enroll`: adds a node to the cluster file, and certifies it.
 
 use quorate_founding::authority::{ClusterDir, EnrollOptions, Enrolled};
-use quorate_node_cli::commands::init::StoreKind;
 use serde_json::json;
 
 use super::found;
@@ -43,9 +42,8 @@ fn describe_directory(ca: &ClusterDir, index: u16, identity: &str, args: &NodeEn
         )
     } else {
         format!(
-            "Then move the node's directory to its host and run `quorate install` with it, or start\n  quorate node run --config {}{}",
-            layout.node_config(index).display(),
-            StoreKind::Joining(args.policy).advice()
+            "Then move the node's directory to its host and run `quorate install` with it, or start\n  quorate node run --config {}",
+            layout.node_config(index).display()
         )
     };
 

@@ -54,7 +54,10 @@ pub(super) fn run(args: &SetupHostArgs) -> Result<Reply, Fail> {
         };
         created.push(keys::coordinator(&coordinator)?.into_json());
     }
-    let kind = if args.join { StoreKind::Joining(args.policy) } else { StoreKind::Founding };
+    let kind = match args.policy {
+        Some(policy) if args.join => StoreKind::Joining(policy),
+        _ => StoreKind::Founding,
+    };
     if let Some(name) = &args.node {
         created.push(keys::node(&party(name), kind)?.into_json());
     }
@@ -133,8 +136,7 @@ fn reply(parties: &[Value], file: &str, kind: StoreKind) -> Reply {
     human.push_str(&format!(
         "Each party's keys are in the directory of its name, which is secret and must stay on this machine.\n\
          Send the public {file} to the CA's operator for {command}.\n\
-         When the founding file comes back, run\n  quorate setup accept {answer}{}",
-        kind.advice()
+         When the founding file comes back, run\n  quorate setup accept {answer}"
     ));
     Reply::new(human, json!({"parties": parties, "file": file}))
 }

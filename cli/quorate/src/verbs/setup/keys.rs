@@ -38,11 +38,7 @@ pub(super) fn authority(args: &SetupCaArgs) -> Result<Reply, Fail> {
 
 pub(super) fn node(args: &PartyArgs, kind: StoreKind) -> Result<Reply, Fail> {
     let party = new_party(args);
-    let reply = reply(&party, &party.node(kind)?);
-    Ok(match kind.advice().strip_prefix('\n') {
-        Some(advice) => reply.line(advice),
-        None => reply,
-    })
+    Ok(reply(&party, &party.node(kind)?))
 }
 
 pub(super) fn restored_node(args: &PartyArgs, index: u16, from: &Path) -> Result<Reply, Fail> {

@@ -306,7 +306,9 @@ fn a_coinbase_output_is_confirmed_when_mature_even_after_a_lost_journal() {
     assert_eq!(summary(&page.rows), ["held 5 in 10"]);
 
     let books = Books::open(second.as_mut().unwrap(), chain);
+    assert!(!followers::has_position(&books.tx, chain).unwrap());
     books.import(&page);
+    assert!(followers::has_position(&books.tx, chain).unwrap());
     assert_eq!(followers::open_cursor(&books.tx, 1, 500).unwrap().next, 11);
     // Bitcoin Core lets block 110 spend the coinbase of block 10.
     let last = u64::from(COINBASE_MATURITY).saturating_add(9);
