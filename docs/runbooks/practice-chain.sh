@@ -115,3 +115,36 @@ revert_transfer() {
   rpc evm_setIntervalMining 1
   eventually shows payroll "quorate transfer status --idempotency-key $1" unknown
 }
+
+# Gives the wallet a daily limit and the relayer daily cancellations, as `wallet add` and `relayer add` do.
+limit_daily() {
+  edit '/^retry_approvals/a cancellations = { count = 100, window = "1d" }
+/^match = \{ wallet = "eth"/a limits = [{ scope = "wallet", window = "1d", asset = "native", max = "1000000000000000000" }]'
+  on alice 'quorate policy edit daily.toml'
+  on alice 'quorate proposal open daily.toml'
+  on bob 'quorate proposal sign PROPOSAL'
+}
+
+# Leaves two signed transfers in the mempool, behind nonce 0 of one that the mempool has dropped. Stops the relayer.
+leave_nonce_unused() {
+  local name signed=()
+  start relayer
+  rpc evm_setIntervalMining 0
+  for name in dropped second third; do
+    transfer $name sent
+    rpc eth_getRawTransactionByHash "\"$(grep -Eo -m 1 '0x[0-9a-f]{64}' "$output")\""
+    signed+=("$(grep -o '"0x[0-9a-f]*"' "$output")")
+  done
+  stop relayer KILL
+  rpc anvil_dropAllTransactions
+  rpc eth_sendRawTransaction "${signed[1]}"
+  rpc eth_sendRawTransaction "${signed[2]}"
+  rpc evm_setIntervalMining 1
+  values[NONCE]=0 values[URL]=http://$chain_address
+}
+
+# has_mined TRANSACTIONS TRANSFERS succeeds if the wallet has used that many nonces, and paid that many transfers.
+has_mined() {
+  rpc eth_getTransactionCount "\"$wallet\",\"latest\"" && grep -q "\"$(printf '0x%x' "$1")\"" "$output" &&
+    rpc eth_getBalance "\"$recipient\",\"latest\"" && grep -q "\"$(printf '0x%x' $(($2 * 10 ** 16)))\"" "$output"
+}

@@ -112,6 +112,7 @@ carry() {
 
 # The placeholders: name, the commands that print it, and its pattern.
 placeholders=(
+  CANCELLATION 'cancel-nonce' 'quorate approve ([0-9a-f]+)'
   CLUSTER_ID 'setup ca' 'cluster id +([^[:space:]]+)'
   FINGERPRINT '--dir authority' 'fingerprint +([0-9a-f-]{64,})'
   HASH 'policy (show|sign)' '[^_]hash[": ]+([0-9a-f]{64})'

@@ -57,6 +57,7 @@ fn every_subcommand_that_signs_has_out() {
         "transfer retry",
         "transfer sweep",
         "wallet allowance revoke",
+        "wallet cancel-nonce",
         "wallet rpc serve",
     ];
     assert_eq!(lacking, expected);

@@ -62,8 +62,7 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
     lines += _table("machine", id=BACKEND, key=cluster.public_keys[BACKEND])
     lines += _table("observer", id=cluster.observer.name, key=cluster.public_keys[cluster.observer.name])
     lines += _relayer(cluster, cluster.relayer.name, *RELAYED_ON_ANVIL)
-    # Restored nodes cancel no nonce for one window.
-    lines += ["observers = 1", 'cancellations = { count = 100, window = "4m" }']
+    lines += ["observers = 1", f'cancellations = {{ count = 100, window = "{policy.cancellations_window}" }}']
     lines += _table("asset", chain=Chain.ETHEREUM.value, asset="native", name="ETH", decimals=18)
     lines += _table("address_list", id=ADDRESS_LIST, chains=[chain.value for chain in Chain], assets=["native"])
     lines += [f"add = {_GOVERNORS}", 'delay = "0s"']

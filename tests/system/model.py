@@ -92,6 +92,8 @@ class Policy:
     is_strict: bool = False
     #: The rolling limit of the wallet `RELAYED`, if it has one.
     rolling_coins: int | None = None
+    #: Restored nodes sign no cancellation of the relayer for this long, and random steps need those after any restore.
+    cancellations_window: str = "4m"
     version: int = 0
     hash: str = ""
 

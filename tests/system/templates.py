@@ -139,7 +139,7 @@ def waiver_after_restore(world: World) -> None:
 
 @template
 def forgotten_by_nodes(world: World) -> None:
-    """A void transfer stays unpaid when all stores go back, and cancelling it again frees its wallet."""
+    """A void transfer stays unpaid when all stores go back, and governors free its wallet by cancelling the nonce."""
     rollbacks.revive_forgotten(world)
 
 

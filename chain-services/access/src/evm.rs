@@ -14,6 +14,7 @@ mod methods;
 pub mod nonce_use;
 mod nonces;
 mod plan;
+mod raw_account;
 mod receipt_fee;
 mod shared;
 #[cfg(test)]
@@ -37,6 +38,7 @@ pub use self::{
     allowances::{Allowance, AllowanceList, Allowances, SavedScans, Standard},
     balances::MAX_BALANCES,
     blocks::EvmBlocks,
+    raw_account::RawAccount,
 };
 pub(crate) use self::{balances::EvmBalances, traces::TraceReader};
 use self::{

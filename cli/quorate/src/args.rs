@@ -6,6 +6,7 @@ mod amount;
 pub(crate) mod audit;
 mod backup;
 pub(crate) mod books;
+pub(crate) mod cancel_nonce;
 mod cert;
 pub(crate) mod change;
 pub(crate) mod defence;

@@ -6,6 +6,7 @@ mod audit;
 mod backup;
 mod books;
 mod budgets;
+mod cancel_nonce;
 mod cert;
 mod check;
 mod cluster;

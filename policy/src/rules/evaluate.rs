@@ -30,6 +30,7 @@
 //! only one transaction can use, such as a nonce or a coin.
 
 pub mod approval_times;
+pub mod approved_cancellation;
 pub mod attempt;
 mod blocked;
 mod budgets;
@@ -444,6 +445,9 @@ fn decide_request<'a>(
     }
 
     match Payload::decode(&signed.intent().raw_tx) {
+        Ok(None) if approved_cancellation::is_requested(signed.intent()) => {
+            approved_cancellation::decide(evaluation, signed, request, denials)
+        }
         Ok(None) => raw::decide(evaluation, signed, request, denials),
         Ok(Some(Payload::Transfer(_))) => {
             transfers::decide_transfer(evaluation, signed, request, denials)

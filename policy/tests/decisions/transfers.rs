@@ -1,5 +1,6 @@
 //! Transfers, attempts and retries. The fixture has one wallet, `hot`, on the chain under test.
 
+mod approved_cancellations;
 mod bitcoin;
 mod budgets;
 mod endings;

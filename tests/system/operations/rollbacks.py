@@ -1,8 +1,14 @@
 """Restores of the coordinator that make it forget the outcome of a transfer. Every party is honest."""
 
+import json
+import re
+from dataclasses import replace
+
+from cluster import OWN
 from history import Fault
 from model import LARGE_COINS, RELAYED, SKEW_SECONDS
-from operations import backups, payments, recovery, transfers
+from operations import backups, payments, policies, recovery, transfers
+from party import WAITING, Json
 from waiting import until
 from world import World
 
@@ -124,6 +130,7 @@ def restore_with_journal(world: World) -> None:
 
 def revive_forgotten(world: World) -> None:
     """Restores a copy in which a void transfer is open, after the nodes have lost their records of it."""
+    policies.install(world, replace(world.decisions.policy, cancellations_window="1d"))
     world.cluster.relayer.kill()
     forgotten = world.new_payment(RELAYED)
     payments.submit(world, forgotten)
@@ -144,8 +151,26 @@ def revive_forgotten(world: World) -> None:
     payments.submit(world, later)
     transfers.wait_for(world, later, "is held up", lambda status: status["problem"] == "behind_relearnt")
 
+    # The restored nodes sign no cancellation of the relayer for a day.
     transfers.cancel(world, forgotten)
+    held = transfers.wait_for(world, later, "is behind a gap", lambda status: status["problem"] == "nonce_gap")
+    _cancel_nonce(world, held)
     payments.finish(world, later, payments.read_transfer(world, later))
+
+
+def _cancel_nonce(world: World, held: Json) -> None:
+    """Follows "If a nonce is unused" of docs/runbooks/total-loss.md, for the nonce that a transfer's status names."""
+    named = re.search(r"nonce (\d+) is unused", json.dumps(held))
+    if not named or "wallet cancel-nonce" not in json.dumps(held):
+        raise Fault("output", f"the status names no nonce, or not the command that cancels it: {held}")
+
+    requester, approver = world.quorum()
+    command = ["wallet", "cancel-nonce", named[1], "--wallet", RELAYED.name, "--rpc", world.anvil.url, "--wait", "1"]
+    command += ["--initiator", requester.name, "--initiator-key", f"{OWN}/{requester.name}.key"]
+    waiting = requester.run(*command, allow=(WAITING,))
+    [request_id] = re.findall(r"quorate approve (\w+)", json.dumps(waiting))
+    approver.run("approve", request_id, "--yes")
+    requester.retry(*command)
 
 
 def _restart_relayer(world: World, cancel_after: str | None) -> None:

@@ -36,9 +36,10 @@ use tokio::time::Instant;
 pub(super) use self::scan::approval_logs;
 use self::scan::{ApprovalScan, OwnerScan, ScanRequest};
 use super::{
-    chain::{ChainReader, Simulation, height, read},
+    chain::{ChainReader, height, read},
     logs::Log,
-    transaction::{Call, UnsignedTransaction, to_amount, to_u256},
+    raw_account::draft,
+    transaction::{Call, to_amount},
 };
 use crate::{
     access::{ChainAccess, ChainError},
@@ -231,7 +232,7 @@ impl Candidate {
 /// The state of each search, by endpoint name and owner.
 pub type SavedScans = BTreeMap<(String, [u8; 20]), OwnerScan>;
 
-fn owner_of(wallet: &Wallet) -> Result<Address, ChainError> {
+pub(super) fn owner_of(wallet: &Wallet) -> Result<Address, ChainError> {
     let invalid = |_| format!("wallet {} has no address on an EVM chain", wallet.id);
     wallet.address.parse().map_err(invalid).map_err(ChainError::Invalid)
 }
@@ -430,24 +431,13 @@ impl Allowances {
         let call = allowance.candidate.revocation();
         let endpoints = self.endpoints.with_priority(Priority::Tracking);
         let reader = ChainReader { endpoints, address: allowance.owner, confirmations: None };
-        let height = reader.height().await?;
-        let gas = match reader.simulate(&call, height).await? {
-            Simulation::Uses(gas) => gas.saturating_add(gas / 4),
-            Simulation::Fails(cause) => {
-                return Err(ChainError::Invalid(format!("the revocation would fail: {cause}")));
-            }
-        };
 
         let wallet =
             WalletId::parse(wallet_id(selector)).ok().and_then(|id| policy.wallets().get(&id));
-        let cap = wallet.and_then(|wallet| to_u256(wallet.max_fee).checked_div(U256::from(gas)));
-        let fees =
-            reader.market(height, 0).await?.offer(None, cap.unwrap_or_default().saturating_to());
-        let too_high = "the fee would exceed the wallet's max_fee; try again when fees are lower";
-        let fees = fees.ok_or_else(|| ChainError::Invalid(too_high.to_owned()))?;
-
+        let max_fee = wallet.map_or(Amount::ZERO, |wallet| wallet.max_fee);
         let nonce = reader.nonce(BlockNumberOrTag::Pending).await?;
-        let raw_tx = UnsignedTransaction { nonce, gas, fees, call }.encode(self.chain_id);
+        let transaction = draft(&reader, "revocation", call, nonce, max_fee).await?;
+        let raw_tx = transaction.encode(self.chain_id);
         Ok(RevocationDraft { wallet: selector, nonce, raw_tx })
     }
 

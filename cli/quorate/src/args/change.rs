@@ -15,6 +15,7 @@ use quorate_policy_editors::acknowledgements;
 use super::{
     NonceAccountCommand,
     allowance::AllowanceCommand,
+    cancel_nonce::CancelNonceArgs,
     defence,
     people::{PersonCodeArgs, PersonKeygenArgs},
     rpc::RpcCommand,
@@ -306,6 +307,11 @@ pub(crate) enum WalletCommand {
         after_help = "Examples:\n  quorate wallet allowance list --endpoints relayer.toml"
     )]
     Allowance(AllowanceCommand),
+    /// Use up a nonce that holds up an EVM wallet's transactions, if its relayer cannot
+    #[command(
+        after_help = "Examples:\n  quorate wallet cancel-nonce 17 --wallet eth-hot --endpoints relayer.toml\nIt needs the relayer's retry_approvals. Run the same command again once it has them."
+    )]
+    CancelNonce(CancelNonceArgs),
     /// Manage Solana durable nonce accounts, which let a payment wait for approval
     #[command(
         subcommand,

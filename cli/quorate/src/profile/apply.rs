@@ -68,8 +68,14 @@ const WITHOUT_CLUSTER: &[&str] = &[
 ];
 
 /// The subcommands that sign as an initiator whenever they have `--initiator-key`.
-const WITH_INITIATOR: &[&str] =
-    &["audit reserves", "request sign-file", "transfer", "wallet allowance", "wallet rpc"];
+const WITH_INITIATOR: &[&str] = &[
+    "audit reserves",
+    "request sign-file",
+    "transfer",
+    "wallet allowance",
+    "wallet cancel-nonce",
+    "wallet rpc",
+];
 
 /// The flags that have the same effect as an entry in [`WITHOUT_CLUSTER`].
 const FLAGS_WITHOUT_CLUSTER: &[&str] = &["config", "local", "log", "previous"];

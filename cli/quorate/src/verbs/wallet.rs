@@ -1,7 +1,7 @@
 //! `quorate wallet`.
 
 use super::{
-    allowance, nonce_account, pins,
+    allowance, cancel_nonce, nonce_account, pins,
     policy::{change, listing},
     rpc,
 };
@@ -29,6 +29,7 @@ pub(super) async fn run(context: &Context, command: WalletCommand) -> Result<Rep
             Box::pin(change::wallet::set_limit(context, &args)).await
         }
         WalletCommand::Allowance(command) => Box::pin(allowance::run(context, command)).await,
+        WalletCommand::CancelNonce(args) => Box::pin(cancel_nonce::run(context, &args)).await,
         WalletCommand::NonceAccount(command) => {
             Box::pin(nonce_account::run(context, command)).await
         }

@@ -60,9 +60,10 @@ fn describe_problem(problem: &str) -> Explanation {
         "no_token_transfer" => ("the token did not transfer the amount", CHECK_RELAYER),
         "conflict_key_used" => ("another transaction used its nonce or coin", CHECK_RELAYER),
         "cancelled" => ("a cancellation used its nonce or coin", CHECK_RELAYER),
-        "nonce_gap" => {
-            ("an earlier nonce is unused", "Send or cancel the request that holds that nonce")
-        }
+        "nonce_gap" => (
+            "an earlier nonce is unused",
+            "Send the request that holds that nonce, or run `quorate wallet cancel-nonce`",
+        ),
         "behind_relearnt" => (
             "a transfer that was relearnt after a restore is ahead of it",
             "Repeat, approve or cancel the transfer that the relayer's reason names",

@@ -194,21 +194,12 @@ fn check_window(
         asked,
         limit,
     };
-    let conflict_keys = &request.transaction.conflicts;
-    let start_ms = window_start(facts.now_ms, window);
     let mut reasons = Vec::new();
 
     if let Some((max, asset)) = limit.max.zip(limit.asset) {
-        let format = |amount| request.format(asset, amount);
         let demand = new_demand(CountedQuantity::Amounts, asked, max);
         record_demand(&demand);
-        match facts.ledger.weigh_in_units(&demand, conflict_keys, &format) {
-            Some(outcome) => reasons.extend(exceeds(outcome)),
-            None => {
-                let used = |since_ms| facts.ledger.sum(scope, since_ms);
-                reasons.extend(check_sum(&demand, start_ms, facts, &used, &format));
-            }
-        }
+        reasons.extend(check_amount(scope, &demand, asset, request, facts));
     }
 
     if let Some(count) = limit.count {
@@ -218,6 +209,23 @@ fn check_window(
         reasons.extend(check_requests(scope, &demand, request, facts));
     }
     reasons
+}
+
+/// Checks a limit on the amount of an asset.
+pub(super) fn check_amount(
+    scope: &ScopeKey,
+    demand: &LimitDemand,
+    asset: Asset,
+    request: &Request<'_>,
+    facts: &Facts<'_>,
+) -> Option<Reason> {
+    let start_ms = window_start(facts.now_ms, demand.meter.window());
+    let format = |amount| request.format(asset, amount);
+    let used = |since_ms| facts.ledger.sum(scope, since_ms);
+    match facts.ledger.weigh_in_units(demand, &request.transaction.conflicts, &format) {
+        Some(outcome) => exceeds(outcome),
+        None => check_sum(demand, start_ms, facts, &used, &format),
+    }
 }
 
 /// Checks a limit on the number of transactions.

@@ -11,6 +11,7 @@ use super::Facts;
 use super::reason::{Code, Reason};
 use crate::base::amount::Amount;
 use crate::base::bounds::MAX_SKEW_MS;
+use crate::base::digest::{self, Tag};
 use crate::base::id::{PrincipalId, WalletId};
 use crate::base::time::format_utc;
 use crate::chains::conflict;
@@ -244,6 +245,12 @@ impl<'d> Request<'d> {
         let Transaction { transfers, conflicts, rent, .. } = &self.transaction;
         let pays_nobody = !transfers.is_empty() && transfers.iter().all(Transfer::is_empty);
         pays_nobody && rent.is_zero() && !conflicts.is_empty() && self.remarks.purpose.is_none()
+    }
+
+    /// Returns the address under which ledgers count the cancellations of the whole wallet.
+    pub(super) fn cancellations_address(&self) -> Address {
+        let wallet = self.wallet.id.as_str().as_bytes();
+        Address::from_bytes(digest::hash(Tag::CANCELLATIONS, &[wallet]))
     }
 
     /// Formats an amount with its unit on the wallet's chain.

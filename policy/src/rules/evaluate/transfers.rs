@@ -172,7 +172,7 @@ fn check_named<'a>(evaluation: &Evaluation<'a>, request: &Request<'a>) -> Result
 }
 
 /// Returns a relayer's `retry_approvals` as a rule with the relayer's name.
-fn retry_rule(relayer: &Relayer) -> Result<Rule, Reason> {
+pub(super) fn retry_rule(relayer: &Relayer) -> Result<Rule, Reason> {
     let id = match RuleId::parse(relayer.id.as_str()) {
         Ok(id) if !relayer.retry_approvals.is_empty() => id,
         _ => {

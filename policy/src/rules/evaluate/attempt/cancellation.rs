@@ -6,9 +6,8 @@
 //! attempt still costs a fee, so the policy limits their number.
 
 use crate::base::amount::Amount;
-use crate::base::digest::{self, Tag};
 use crate::chains::intent::SignedIntent;
-use crate::chains::types::{Address, Asset};
+use crate::chains::types::Asset;
 use crate::rules::document::relayer::CancellationLimit;
 use crate::rules::evaluate::conditions::{Candidate, Evaluation};
 use crate::rules::evaluate::gate::GateOutcome;
@@ -71,7 +70,7 @@ fn count(
 ) -> LimitDemand {
     let wallet = request.wallet.id.clone();
     let chain = request.wallet.chain;
-    let to = Address::from_bytes(digest::hash(Tag::CANCELLATIONS, &[wallet.as_str().as_bytes()]));
+    let to = request.cancellations_address();
     let scope = ScopeKey::Destination { chain, to, asset: None };
 
     let demand = LimitDemand {
