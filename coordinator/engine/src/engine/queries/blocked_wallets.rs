@@ -65,7 +65,7 @@ impl Cause {
                 "read the refusal in its log, and check its clock; do not refund its transfers or send new ones for them, because they may be paid"
             }
             Self::LimitSpent => {
-                "check that the payments are yours; then wait until they leave the window, or raise the limit, which is a loosening"
+                "check that the payments are yours; then wait until they leave the window, or raise the limit, which is a loosening; after a total loss no amount passes for one window, see docs/runbooks/total-loss.md"
             }
             Self::FeeAboveCap => {
                 "wait, and its open transfers continue when fees fall; if this recurs, raise the wallet's max_fee and the fee cap of later transfers"
