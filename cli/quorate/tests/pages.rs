@@ -63,7 +63,7 @@ fn filled(word: String) -> String {
     match word.as_str() {
         "CLUSTER_ID" => "c-01".to_owned(),
         "CODE" => "0".repeat(32),
-        "N" => "1".to_owned(),
+        "N" | "NONCE" => "1".to_owned(),
         "NAME" => "north".to_owned(),
         "FINGERPRINT" | "HASH" | "PIN" | "RECOVERY_KEY" | "RETRY" | "SHARING" | "TRANSFER" => {
             "0".repeat(64)
