@@ -4,7 +4,7 @@ use std::fs;
 use std::mem::replace;
 use std::path::PathBuf;
 
-use quorate_core::id::Purpose;
+use quorate_core::id::{KeyId, Purpose};
 use quorate_core::party::channel::{ChannelError, Decline};
 use quorate_core::party::remote::ServerRefusal;
 use quorate_core::party::wallet::WalletError;
@@ -27,6 +27,10 @@ on_both_databases!(
     a_restore_keeps_charges_and_cancels_recoveries,
     a_restore_keeps_every_idempotency_key_and_the_last_charge,
     a_restore_gives_each_wallet_of_a_name_its_own_idempotency_keys,
+    a_restore_takes_an_earlier_databases_idempotency_keys_from_their_former_wallet,
+    a_restore_keeps_the_last_key_of_a_file_that_was_copied_before_its_wallet,
+    a_restore_binds_no_key_whose_charge_missed_the_folder,
+    signatures_only_append_to_the_idempotency_keys,
     no_signature_leaves_before_the_folder_has_its_charge,
     a_torn_idempotency_key_is_repaired_and_a_damaged_one_is_refused,
     a_default_replica_starts_only_with_a_backup_folder_elsewhere,
@@ -202,7 +206,6 @@ async fn a_rotation_succeeds_only_once_the_folder_needs_no_earlier_key(mut clust
 async fn devices_that_were_shut_out_stay_out(mut cluster: Cluster) {
     let volume = Volume::attach(&mut cluster).await;
     let storage = cluster.storages[0].clone();
-    let key_of = async |name| storage.wallet(name).await.unwrap().unwrap().public().key_id();
 
     let (refreshed, _) = Device::with_wallet(&cluster, "refreshed").await;
     let stolen_copy = copy_of(&refreshed);
@@ -220,11 +223,11 @@ async fn devices_that_were_shut_out_stay_out(mut cluster: Cluster) {
     storage.revoke_device("revoked", revoked.identity().public()).await.unwrap();
 
     let (retired, _) = Device::with_wallet(&cluster, "retired").await;
-    let retired_key = key_of("retired").await;
+    let retired_key = key_of(&cluster, "retired").await;
     storage.retire_wallet("retired", retired_key).await.unwrap();
 
     let (erased, _) = Device::with_wallet(&cluster, "erased").await;
-    let erased_key = key_of("erased").await;
+    let erased_key = key_of(&cluster, "erased").await;
     storage.freeze_wallet("erased").await.unwrap();
     storage.erase_wallets("erased", &[erased_key]).await.unwrap();
 
@@ -318,10 +321,8 @@ async fn a_restore_keeps_every_idempotency_key_and_the_last_charge(mut cluster: 
 }
 
 async fn a_restore_gives_each_wallet_of_a_name_its_own_idempotency_keys(mut cluster: Cluster) {
-    let key_of =
-        async |storage: &Storage| storage.wallet("alice").await.unwrap().unwrap().public().key_id();
     let (first, _) = Device::with_wallet(&cluster, "alice").await;
-    let first_key = key_of(&cluster.storages[0]).await;
+    let first_key = key_of(&cluster, "alice").await;
     first.pay(&cluster, "one", 1).await.unwrap();
     first.pay(&cluster, "two", 2).await.unwrap();
     cluster.storages[0].retire_wallet("alice", first_key).await.unwrap();
@@ -338,10 +339,103 @@ async fn a_restore_gives_each_wallet_of_a_name_its_own_idempotency_keys(mut clus
 
     let storage = &cluster.storages[0];
     assert_eq!(volume.idempotency_files().len(), 2);
-    storage.erase_wallets("alice", &[key_of(storage).await]).await.unwrap();
+    storage.erase_wallets("alice", &[key_of(&cluster, "alice").await]).await.unwrap();
     assert_eq!(volume.idempotency_files().len(), 1);
     storage.undo_retirement("alice", first_key).await.unwrap();
     assert_bound(&cluster, &first, &[("one", 1), ("two", 2)]).await;
+}
+
+async fn key_of(cluster: &Cluster, wallet: &str) -> KeyId {
+    cluster.storages[0].wallet(wallet).await.unwrap().unwrap().public().key_id()
+}
+
+async fn a_restore_takes_an_earlier_databases_idempotency_keys_from_their_former_wallet(
+    mut cluster: Cluster,
+) {
+    let _volume = Volume::attach(&mut cluster).await;
+    let storage = cluster.storages[0].clone();
+    let (erased, _) = Device::with_wallet(&cluster, "alice").await;
+    let (returned, _) = Device::with_wallet(&cluster, "bob").await;
+    for device in [&erased, &returned] {
+        device.pay(&cluster, "one", 1).await.unwrap();
+        device.pay(&cluster, "two", 2).await.unwrap();
+    }
+    let returned_key = key_of(&cluster, "bob").await;
+    storage.retire_wallet("bob", returned_key).await.unwrap();
+    cluster.back_up("old");
+
+    storage.erase_wallets("alice", &[key_of(&cluster, "alice").await]).await.unwrap();
+    let (next, _) = Device::with_wallet(&cluster, "alice").await;
+    storage.undo_retirement("bob", returned_key).await.unwrap();
+
+    cluster.restore("old");
+    restore(&mut cluster, &[1]).await.unwrap();
+
+    assert_bound(&cluster, &returned, &[("one", 1), ("two", 2)]).await;
+    let retired = storage.retire_wallet("bob", returned_key).await;
+    let paid = next.pay(&cluster, "one", 1).await;
+    assert!(retired.is_ok() && paid.is_ok(), "{retired:?} {paid:?}");
+}
+
+/// A copy of a folder that is in use has files from different moments.
+async fn a_restore_keeps_the_last_key_of_a_file_that_was_copied_before_its_wallet(
+    mut cluster: Cluster,
+) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    device.pay(&cluster, "one", 1).await.unwrap();
+    let earlier = fs::read(&volume.idempotency_files()[0]).unwrap();
+    device.pay(&cluster, "two", 2).await.unwrap();
+
+    let volume = volume.lose_disk(&mut cluster);
+    fs::write(&volume.idempotency_files()[0], earlier).unwrap();
+    restore(&mut cluster, &[1]).await.unwrap();
+
+    assert_bound(&cluster, &device, &[("one", 1), ("two", 2)]).await;
+}
+
+async fn a_restore_binds_no_key_whose_charge_missed_the_folder(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    device.pay(&cluster, "one", 1).await.unwrap();
+    let earlier = fs::read(volume.file("alice")).unwrap();
+    device.pay(&cluster, "two", 2).await.unwrap();
+
+    // The state after a crash between the two files.
+    let volume = volume.lose_disk(&mut cluster);
+    fs::write(volume.file("alice"), earlier).unwrap();
+    restore(&mut cluster, &[1]).await.unwrap();
+
+    assert_bound(&cluster, &device, &[("one", 1)]).await;
+    device.pay(&cluster, "two", 2).await.unwrap();
+    device.assert_remaining(&cluster, LIMIT - 3).await;
+}
+
+async fn signatures_only_append_to_the_idempotency_keys(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    let assert_appended = async |[first, second, third]: [&str; 3]| {
+        device.pay(&cluster, first, 1).await.unwrap();
+        let before = fs::read(&volume.idempotency_files()[0]).unwrap();
+        tokio::try_join!(device.pay(&cluster, second, 1), device.pay(&cluster, third, 1)).unwrap();
+
+        let after = fs::read(&volume.idempotency_files()[0]).unwrap();
+        assert_eq!(after.strip_prefix(&before[..]).map(<[u8]>::len), Some(2 * 136), "{first}");
+    };
+    assert_appended(["a", "b", "c"]).await;
+
+    // As a second migration does, this brings a key back while it is retired.
+    let storage = &cluster.storages[0];
+    let mut store = storage.store("alice").await.unwrap();
+    let mut records = Vec::new();
+    for name in store.list("wallet").await.unwrap() {
+        records.push((store.get(&name).await.unwrap().unwrap(), name));
+    }
+    storage.retire_wallet("alice", key_of(&cluster, "alice").await).await.unwrap();
+    for (value, name) in records {
+        store.put(&name, &value).await.unwrap();
+    }
+    assert_appended(["d", "e", "f"]).await;
 }
 
 async fn no_signature_leaves_before_the_folder_has_its_charge(mut cluster: Cluster) {

@@ -224,10 +224,12 @@ impl Storage {
         let read = folder.run(move |folder| {
             let mut snapshot = storage.read_backup(folder, &name)?;
             let keys = storage.read_idempotency_keys(folder, &name, &snapshot)?;
+            let present = Handle::current().block_on(WalletSnapshot::select(&storage, &name))?;
+            let vacated = storage.vacated_prefixes(&name, &present, &snapshot);
             snapshot.records.extend(keys);
-            Ok(snapshot)
+            Ok((snapshot, vacated))
         });
-        let snapshot = read.await?;
+        let (snapshot, vacated) = read.await?;
         if !snapshot.key_ids().all(|id| self.0.master_keys.contains_key(id)) {
             let problem = "needs a master key that is missing; add that key, or move the file \
                 elsewhere if the key is lost";
@@ -236,7 +238,7 @@ impl Storage {
 
         // The wallet is frozen from here until its position is stored, so a crash revives nothing.
         self.0.vault.raise_mark(&wallet, snapshot.mark).await?;
-        let position = snapshot.store_records(self, &wallet).await?;
+        let position = snapshot.store_records(self, &wallet, vacated).await?;
         self.cancel_after_restore(&wallet).await?;
         self.advance_to(&wallet, position).await
     }

@@ -18,8 +18,10 @@ const FILE: &str = "limits";
 /// `ends_at_ms` is 0 for a limit that is configured.
 const END_ALL: &str = "UPDATE quorate_limits SET ends_at_ms = $1 + window_ms WHERE ends_at_ms = 0";
 const DELETE_ENDED: &str = "DELETE FROM quorate_limits WHERE ends_at_ms <= $1";
-const UPSERT: &str = "INSERT INTO quorate_limits VALUES ($1, $2, $3, $4)
-    ON CONFLICT (counter) DO UPDATE SET value = $2, ends_at_ms = $4";
+/// Never brings an end forward, because the folder's copy may be older than the database.
+const UPSERT: &str = "INSERT INTO quorate_limits AS l VALUES ($1, $2, $3, $4)
+    ON CONFLICT (counter) DO UPDATE SET value = $2, ends_at_ms = excluded.ends_at_ms
+    WHERE l.ends_at_ms <> 0 AND (excluded.ends_at_ms = 0 OR excluded.ends_at_ms > l.ends_at_ms)";
 const SELECT_ALL: &str =
     "SELECT counter, value, window_ms, ends_at_ms FROM quorate_limits ORDER BY counter";
 

@@ -97,6 +97,7 @@ async fn a_device_gets_signatures_only_within_its_limits() {
 on_both_databases!(
     a_replaced_limit_stays_for_one_window_while_its_asset_is_limited,
     a_restore_from_the_backup_folder_keeps_replaced_limits,
+    an_outdated_backup_folder_ends_no_limit_early,
 );
 
 async fn start_reviewer(storage: &Storage, chain: &str, window: &str) -> Reviewer {
@@ -124,6 +125,22 @@ async fn a_restore_from_the_backup_folder_keeps_replaced_limits(mut cluster: Clu
 
     let reviewer = start_reviewer(&cluster.storages[0], "ethereum:1", "3d").await;
     assert_eq!(windows(&reviewer), ["3d", "1d", "2d"]);
+}
+
+async fn an_outdated_backup_folder_ends_no_limit_early(mut cluster: Cluster) {
+    let _volume = Volume::attach(&mut cluster).await;
+    let on_first_folder = cluster.storages[0].clone();
+    start_reviewer(&on_first_folder, "ethereum:1", "2s").await;
+    start_reviewer(&on_first_folder, "ethereum:1", "1d").await;
+
+    // The limit is configured again during an outage of the first folder, where it has ended.
+    let _substitute = Volume::attach(&mut cluster).await;
+    start_reviewer(&cluster.storages[0], "ethereum:1", "2s").await;
+    tokio::time::sleep(Duration::from_millis(2100)).await;
+
+    let reviewer = start_reviewer(&on_first_folder, "ethereum:1", "1d").await;
+    let windows: Vec<_> = reviewer.limits().iter().map(|limit| &limit.window).collect();
+    assert_eq!(windows, ["1d", "2s"]);
 }
 
 async fn a_replaced_limit_stays_for_one_window_while_its_asset_is_limited(cluster: Cluster) {

@@ -83,21 +83,45 @@ impl Storage {
             let length = handle.metadata().map_err(folder.failure(&file.name))?.len();
             let mut reader = BufReader::new(handle);
 
-            // The last entry is left out. Either the snapshot has it, or a crash came between the
-            // two files: then nothing was signed, and the key must not count as charged.
-            for _ in 1..length.div_ceil(ENTRY_BYTES as u64) {
+            let mut has_latest = false;
+            for end in (ENTRY_BYTES as u64..=length).step_by(ENTRY_BYTES) {
                 let mut entry = [0; ENTRY_BYTES];
                 reader.read_exact(&mut entry).map_err(folder.failure(&file.name))?;
-                let entry = secret.decrypt(&[], BACKUP_SCOPE, &file.name, &entry);
-                let entry = entry.map_err(|_| folder.damage(&file.name))?;
+                let entry = match secret.decrypt(&[], BACKUP_SCOPE, &file.name, &entry) {
+                    // A crash came between the two files, so nothing was signed under this key.
+                    Ok(_) if end == length && has_latest => break,
+                    Ok(entry) => entry,
+                    // A torn write.
+                    Err(_) if end == length => break,
+                    Err(_) => return Err(folder.damage(&file.name)),
+                };
+                has_latest |= *entry == file.latest;
 
                 let (hash, digest) = entry.split_at(HASH_DIGITS);
                 let name = format!("{}{}", file.prefix, String::from_utf8_lossy(hash));
                 let value = secret.encrypt(&[], wallet, &name, digest)?;
                 records.push(RecordRow { name: name.into(), epoch_key: Vec::new(), value });
             }
+            if !has_latest {
+                tracing::warn!(file = file.name, "the backup folder may lack idempotency keys");
+            }
         }
         Ok(records)
+    }
+
+    /// Returns the prefixes of the idempotency keys in `present` whose wallet has been retired,
+    /// brought back or erased in `snapshot`.
+    pub(super) fn vacated_prefixes(
+        &self,
+        wallet: &str,
+        present: &WalletSnapshot,
+        snapshot: &WalletSnapshot,
+    ) -> Vec<String> {
+        let kept = self.idempotency_files(wallet, snapshot);
+        let mut files = self.idempotency_files(wallet, present);
+        files
+            .retain(|old| !kept.iter().any(|new| new.name == old.name && new.prefix == old.prefix));
+        files.into_iter().map(|file| file.prefix).collect()
     }
 
     /// A name that has never been charged has no files.
@@ -116,6 +140,8 @@ impl Storage {
         }
         if let Ok(Some(active)) = Handle::current().block_on(snapshot.active_wallet(self, wallet)) {
             let name = file_name(wallet, active.public().key_id());
+            // A migration can bring a retired key again. The retired wallet then never returns.
+            files.retain(|retired| retired.name != name);
             files.push(IdempotencyFile { name, prefix, latest });
         }
         files

@@ -28,6 +28,8 @@ const LOCK_FOR_READING: &str = "SELECT sequence, COALESCE(state_sequence, sequen
     FROM quorate_wallets WHERE wallet = $1 FOR SHARE";
 const SELECT_RANGE: &str = "SELECT name, epoch_key, value FROM quorate_records
     WHERE wallet = $1 AND name >= $2 AND name < $3 ORDER BY name";
+const ERASE_RANGE: &str =
+    "DELETE FROM quorate_records WHERE wallet = $1 AND name >= $2 AND name < $3";
 
 #[derive(Default, PartialEq, Eq)]
 pub(super) struct WalletSnapshot {
@@ -103,7 +105,14 @@ impl WalletSnapshot {
 
     /// Replaces the wallet's records, unless the database has later ones. Returns the position of
     /// the records that the database then has, which the caller must store.
-    pub(super) async fn store_records(self, storage: &Storage, wallet: &str) -> Result<Mark> {
+    ///
+    /// The database's idempotency keys stay, except those with a prefix in `vacated`.
+    pub(super) async fn store_records(
+        self,
+        storage: &Storage,
+        wallet: &str,
+        vacated: Vec<String>,
+    ) -> Result<Mark> {
         let wallet = wallet.to_owned();
         let stored = storage.0.database.run(move |sql| {
             let key = Bytes(wallet.as_bytes());
@@ -115,6 +124,10 @@ impl WalletSnapshot {
 
             for record in select_records(sql, &wallet)? {
                 sql.query(ERASE, &[key, Bytes(&record.name)])?;
+            }
+            for prefix in vacated {
+                let end = [prefix.as_bytes(), &[u8::MAX]].concat();
+                sql.query(ERASE_RANGE, &[key, Bytes(prefix.as_bytes()), Bytes(&end)])?;
             }
             for RecordRow { name, epoch_key, value } in &self.records {
                 sql.query(PUT, &[key, Bytes(name), Bytes(epoch_key), Bytes(value)])?;
