@@ -148,3 +148,41 @@ has_mined() {
   rpc eth_getTransactionCount "\"$wallet\",\"latest\"" && grep -q "\"$(printf '0x%x' "$1")\"" "$output" &&
     rpc eth_getBalance "\"$recipient\",\"latest\"" && grep -q "\"$(printf '0x%x' $(($2 * 10 ** 16)))\"" "$output"
 }
+
+# Has the nodes waive a round that only node 3 has acknowledged: the signers hang, and the attempt expires before a freeze.
+# Copies node 1's disk first.
+waive_round() {
+  stop node1 && cp -a "$practice/node1/var/node-1" "$practice/disk-copy" && start node1
+  connected 3
+  on olga 'quorate node drain 3'
+  kill -STOP "${pids[relayer]}"
+  transfer "$1" approved
+  kill -STOP "${pids[node1]}" "${pids[node2]}"
+  kill -CONT "${pids[relayer]}"
+  eventually shows payroll "quorate transfer status --idempotency-key $1 --json" '"state":"signing"'
+  connected 1
+  stop node1 KILL && stop node2 KILL && stop relayer
+  wait_five_minutes node1 node2 node3
+  on alice 'quorate freeze'
+  start relayer
+  eventually grep -q '"outcome":"waived"' "$practice/relayer.log"
+  values[RECIPIENT]=$recipient
+}
+
+# Loses the coordinator's store, and recovers node 1 from that copy. Only the relayer and the other nodes then know of the waiver.
+lose_waiver() {
+  eventually is_cosigned_beyond 1 "$practice/disk-copy"
+  stop coordinator && stop node1
+  find "$practice/coordinator/var" -name 'coordinator.db*' -delete
+  rm -r "$practice/node1/var/node-1" && mv "$practice/disk-copy" "$practice/node1/var/node-1"
+  start coordinator && start node1
+  eventually shows alice 'quorate node status' 'disk was reverted'
+  on alice 'quorate policy show --json  # repeat until it succeeds'
+  on node1 'sudo systemctl restart UNIT'
+  on node1 'sudo quorate node recover --policy HASH --config DIR/node.toml  # repeat until it succeeds'
+  eventually lacks alice 'quorate node status' 'catching up|reverted'
+  on alice 'quorate unfreeze --out alice.unfreeze'
+  on bob 'quorate unfreeze --out bob.unfreeze'
+  on alice 'scp bob:bob.unfreeze .'
+  on alice 'quorate unfreeze --statement alice.unfreeze --statement bob.unfreeze'
+}

@@ -114,6 +114,7 @@ carry() {
 placeholders=(
   CANCELLATION 'cancel-nonce' 'quorate approve ([0-9a-f]+)'
   CLUSTER_ID 'setup ca' 'cluster id +([^[:space:]]+)'
+  ENDING 'transfer end' 'quorate approve ([0-9a-f]+)'
   FINGERPRINT '--dir authority' 'fingerprint +([0-9a-f-]{64,})'
   HASH 'policy (show|sign)' '[^_]hash[": ]+([0-9a-f]{64})'
   HOLDERS 'node replace' 'quota holders.*proposal sign ([0-9a-f]+)'
@@ -246,7 +247,8 @@ wait_five_minutes() {
   if [[ ! ${QUORATE_CLOCK_AHEAD:-} ]]; then
     echo "waiting for five minutes" && sleep 310 && return
   fi
-  QUORATE_CLOCK_AHEAD=$((${QUORATE_CLOCK_AHEAD%d} * 1440 + 6))m
+  [[ $QUORATE_CLOCK_AHEAD == *m ]] || QUORATE_CLOCK_AHEAD=$((${QUORATE_CLOCK_AHEAD%d} * 1440))m
+  QUORATE_CLOCK_AHEAD=$((${QUORATE_CLOCK_AHEAD%m} + 6))m
   for name in "$@" coordinator; do stop "$name"; done
   for name in coordinator "$@"; do start "$name"; done
   connected $#

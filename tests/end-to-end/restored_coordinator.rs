@@ -2,13 +2,19 @@
 
 use std::fs;
 
-use quorate_demo::demo::chain::ChainCluster;
+use quorate_client::Order;
+use quorate_demo::{
+    demo::chain::ChainCluster,
+    transactions::{TRANSFER_GAS, ethereum},
+};
+use quorate_founding::sample::INITIATOR;
 use quorate_testkit::{edit::EditText as _, wait::eventually_blocking};
 use serde_json::{Value, json};
 
 use crate::{
     chain_services::install_second_policy,
     transfer_commands::{Backend, send, text},
+    world::WAIT_TIMEOUT,
 };
 
 const USDC: u64 = 1_000_000;
@@ -139,6 +145,39 @@ async fn a_new_transfer_waits_behind_a_forgotten_one_until_its_payout_file_is_im
     backend.run(import, 0);
     backend.run(&equal, 0);
     assert_eq!(backend.tokens(1).await, 2 * USDC);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_round_whose_waiver_was_forgotten_is_waived_again() {
+    let Some(mut backend) = Backend::start().await else { return };
+    let transfer = ("1_USDC", 1);
+    backend.chain.relayer.crash().expect("the process was running");
+
+    // A raw request holds the nonce, so the first round is refused and waived.
+    let raw = ethereum(31_337, 0, TRANSFER_GAS, [0xee; 20], 1, Vec::new());
+    let order = Order::new("eth-hot", raw, "never-sent", INITIATOR);
+    let client = &backend.chain.client;
+    let prepared = client.prepare(&order, &backend.chain.initiator).await.expect("a request");
+    client.submit(&prepared).await.expect("accepted");
+    let released = client.wait(prepared.id(), WAIT_TIMEOUT).await.expect("signed");
+    pay(&backend, transfer, 0, 5);
+    backend.copy_coordinator();
+
+    // The relayer pauses before the next round, so no node learns of that.
+    let relayer = &mut backend.chain.relayer;
+    relayer.start().expect("it starts");
+    eventually_blocking("the round is waived", || {
+        fs::read_to_string(relayer.log()).expect("the log").contains("waived")
+    });
+    relayer.crash().expect("the process was running");
+
+    let signed = json!([format!("0x{}", hex::encode(released.signed_tx()))]);
+    backend.chain.anvil.call("eth_sendRawTransaction", signed).await.expect("anvil answers");
+    backend.restore_coordinator(3).await;
+    backend.chain.relayer.start().expect("it starts");
+
+    assert_eq!(pay(&backend, transfer, 120, 0)["round"], 1);
+    assert_eq!(backend.tokens(1).await, USDC);
 }
 
 /// Adds [`PAYEE`] to the address book, among so many others that a coordinator relearns the addition

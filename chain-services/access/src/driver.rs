@@ -362,6 +362,8 @@ pub enum Problem {
     Expired,
     /// The round can get no further attempt.
     AttemptsExhausted,
+    /// The nodes neither sign the round nor end it.
+    Unsignable,
     /// The endpoints refuse the signed transaction.
     Rejected,
     /// The sender's coins are too recent to spend.
@@ -406,6 +408,7 @@ impl Problem {
             Self::Cancelled => "cancelled",
             Self::Expired => "expired",
             Self::AttemptsExhausted => "attempts_exhausted",
+            Self::Unsignable => "unsignable",
             Self::Rejected => "rejected",
             Self::AwaitingConfirmations => "awaiting_confirmations",
             Self::NoFeeEstimate => "no_fee_estimate",

@@ -162,6 +162,17 @@ impl Journal {
             .await
     }
 
+    /// Opens a closed round again, with the conflict key that it had.
+    pub(crate) async fn reopen(&self, transfer: Digest, round: u8) -> Result<(), JournalError> {
+        self.0
+            .transact(move |tx| {
+                let update = "UPDATE rounds SET outcome = NULL WHERE transfer = ?1 AND round = ?2";
+                tx.execute(update, params![transfer, round])?;
+                Ok(())
+            })
+            .await
+    }
+
     /// Returns the accounts that have attempts or due cleanups.
     pub(crate) async fn accounts(&self, now_ms: u64) -> Result<Vec<String>, JournalError> {
         self.0.transact(move |tx| {

@@ -4,6 +4,7 @@ use std::{fmt, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{Decision, NewRequest, Record, RequestId};
+pub(crate) use quorate_coordinator_store::transfer_machine::TOO_FEW_HOLDERS;
 use quorate_policy::{
     chain::{Address, Chain},
     conflict::exclusive_keys,
@@ -66,9 +67,6 @@ pub(crate) enum IntentForm {
     /// A transfer that its initiator has yet to authorise. It is only for a dry run.
     Draft,
 }
-
-/// Reason code for an attempt that too few connected quota holders could acknowledge or reserve.
-pub(crate) const TOO_FEW_HOLDERS: &str = "too_few_holders";
 
 /// Returns a wallet of the policy by its id.
 pub(crate) fn wallet<'d>(document: &'d Document, id: &str) -> Option<&'d Wallet> {

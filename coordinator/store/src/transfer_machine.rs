@@ -51,7 +51,7 @@
 //! | Event | Condition | Fact |
 //! |---|---|---|
 //! | `Announced` | | the idempotency key is bound |
-//! | `RequestChanged` | | none; its request, an attempt or a retry has changed |
+//! | `RequestChanged` | | its request, an attempt or a retry has changed; an approved ending makes closing due |
 //! | `AttemptAdmitted` | `admission::check` passed | the round's conflict key |
 //! | `AttemptSigned` | | an earlier `blocked` report is outdated; logs the transaction hash |
 //! | `AttemptRelearnt` | no other conflict key; not terminal | the round's conflict key, the ends of earlier rounds, and a lost signature |
@@ -120,6 +120,7 @@ pub use self::{
     reports::NewReport,
     rounds::RoundSigning,
     state::Source,
+    text::TOO_FEW_HOLDERS,
 };
 pub(crate) use self::{
     closing::{PublishedObstacle, Stop},

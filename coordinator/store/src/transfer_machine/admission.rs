@@ -2,7 +2,7 @@
 //!
 //! An attempt or retry is admitted only for the current round of a transfer that has not stopped,
 //! and only with the conflict key of that round's first attempt. An *ending*, by which approvers
-//! declare a round unpaid, is admitted only for a round of a stopped transfer that may have paid.
+//! declare a round unpaid, is admitted only for a stopped transfer's round that lacks such proof.
 //!
 //! An attempt has one *claim* for each transfer that it pays. The claim names the round's conflict
 //! key (a nonce, coin or marker) and the evidence that ended each earlier round. A *retry* is a
@@ -246,7 +246,7 @@ fn check_ending(transfer: &TransferRecord, ending: &RetryIntent) -> Result<(), A
     if transfer.state != TransferState::Unknown {
         return Err(AdmissionRefusal::NotReportedUnpaid(transfer.state));
     }
-    if transfer.payable().all(|attempt| attempt.round != ending.round) {
+    if transfer.unproven_rounds().all(|round| round != ending.round) {
         return Err(AdmissionRefusal::NothingToEnd { named: ending.round });
     }
     check_unpaid_round(transfer, ending)

@@ -6,7 +6,7 @@
 
 use quorate_policy::payload::{Payload, round_id};
 
-use super::{LinkedRequest, TransferRecord, Transition, is_ready};
+use super::{LinkedRequest, TransferRecord, Transition, TransitionError, is_ready};
 use crate::store::RequestId;
 
 impl LinkedRequest {
@@ -29,14 +29,26 @@ impl TransferRecord {
         self.approved_endings().map(|ending| ending.id).collect()
     }
 
+    /// Returns the round of each attempt that lacks proof of being unpaid. An unsigned one counts
+    /// too: the nodes that acknowledged it need that proof, and a lost or restored node never gives
+    /// its non-signing commitment.
+    pub(super) fn unproven_rounds(&self) -> impl Iterator<Item = u8> {
+        let evidence = self.round_evidence();
+        let all = self.attempts.iter().map(|attempt| attempt.round);
+        let unproven = all.filter(move |round| !evidence.contains_key(round));
+
+        // The evidence in a relearnt attempt is unverified, so it does not outweigh a signature.
+        unproven.chain(self.payable().map(|attempt| attempt.round))
+    }
+
     /// Returns the round that approvers would look up on the chain: the current one for a retry,
-    /// and for an ending the first that may have paid.
+    /// and for an ending the first that is not proven unpaid.
     #[must_use]
     pub fn round_in_question(&self) -> u8 {
         if self.accepts_attempts() {
             return self.round();
         }
-        self.payable().map(|attempt| attempt.round).min().unwrap_or_else(|| self.round())
+        self.unproven_rounds().min().unwrap_or_else(|| self.round())
     }
 
     /// Returns whether a round's conflict key is a marker, whose absence shows nothing. Such a round
@@ -47,6 +59,14 @@ impl TransferRecord {
 }
 
 impl Transition {
+    /// Makes closing due at once if an ending is approved, since its back-off can last an hour.
+    pub(super) fn on_request_changed(&mut self) -> Result<(), TransitionError> {
+        if self.transfer.approved_endings().next().is_some() {
+            self.transfer.closing.due_ms = None;
+        }
+        self.update_state()
+    }
+
     /// Keeps the effect of the endings on which the nodes have closed the transfer, since their
     /// requests now end. Returns whether there are any.
     pub(super) fn keep_endings(&mut self) -> bool {

@@ -206,8 +206,9 @@ fn round_of(
             return Some(entry.round);
         }
         ReportOutcome::Blocked => None,
+        // A round that the nodes cannot end needs this report even if nothing was signed in it.
         ReportOutcome::Unpaid => {
-            transfer.possibly_signed().find(|attempt| u32::from(attempt.round) == entry.round)
+            transfer.attempts.iter().find(|attempt| u32::from(attempt.round) == entry.round)
         }
         ReportOutcome::Sent | ReportOutcome::Included | ReportOutcome::Final => {
             attempt_with_hash(transfer, entry)

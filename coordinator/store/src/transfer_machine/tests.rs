@@ -293,3 +293,13 @@ fn a_relearnt_transfer_invites_no_repetition_by_another_initiator() {
     let step = transfer.next_step();
     assert!(!step.contains("repeat") && step.contains("do not refund"), "{step}");
 }
+
+#[test]
+fn a_transfer_that_lacks_a_node_has_a_next_step() {
+    let mut transfer = Driver::after(&[]).transfer;
+    let missing = v1::Reason { code: "too_few_holders".to_owned(), ..v1::Reason::default() };
+    transfer.request.status.reasons = vec![missing];
+    let step = transfer.next_step();
+    assert!(step.contains("if one is lost or restored, cancel it"), "{step}");
+    assert!(step.contains("do not refund"), "{step}");
+}

@@ -14,6 +14,9 @@ use quorate_proto::{states::AWAITS_REPETITION, v1};
 use super::{ReportOutcome, TransferRecord, TransferState, UnknownReason};
 use crate::state::State;
 
+/// Reason code for an attempt that too few connected quota holders could acknowledge or reserve.
+pub const TOO_FEW_HOLDERS: &str = "too_few_holders";
+
 const CHECK_RELAYER: &str = "Check the relayer's log";
 const DO_NOT_PAY_AGAIN: &str = "do not refund it or send a new transfer";
 const UNREPEATED: &str =
@@ -70,6 +73,10 @@ fn describe_problem(problem: &str) -> Explanation {
         ),
         "expired" => ("the transaction expired", CHECK_RELAYER),
         "attempts_exhausted" => ("all attempts of this round are used", CHECK_RELAYER),
+        "unsignable" => (
+            "the nodes neither sign its round nor end it",
+            "Check the nodes, and if one is lost or restored, cancel it",
+        ),
         _ => ("it gave no known reason", CHECK_RELAYER),
     };
     Explanation { description, next_step }
@@ -101,7 +108,7 @@ const fn describe_unknown(reason: UnknownReason) -> Explanation {
         ),
         UnknownReason::RoundOpen => (
             "It accepts no more attempts, but nodes have acknowledged one that may be signed",
-            "Connect all nodes and the observers, and read its status again",
+            "Connect all nodes; if one is lost or restored, it needs observers, or an ending once it is reported as unpaid",
         ),
         UnknownReason::MayBeSigned => {
             ("The nodes may have signed an attempt that has paid it or can still pay it", SEARCH)
@@ -148,9 +155,8 @@ impl TransferRecord {
             && self.has_marker(self.round())
     }
 
-    /// Returns whether the policy in force refuses the key that signed the transfer.
-    fn is_initiator_refused(&self) -> bool {
-        self.request.status.reasons.iter().any(|reason| reason.code == Code::Initiator.as_str())
+    fn has_reason(&self, code: &str) -> bool {
+        self.request.status.reasons.iter().any(|reason| reason.code == code)
     }
 
     /// Returns the missing approvals, such as `2 of treasury`.
@@ -291,7 +297,7 @@ impl TransferRecord {
     fn next_step_after_restore(&self) -> String {
         // An idempotency key prevents a second payment only for its own initiator, and a backend
         // with a new key may be another initiator. So a repetition is not suggested to it.
-        with_warning(if self.is_initiator_refused() {
+        with_warning(if self.has_reason(Code::Initiator.as_str()) {
             "The policy refuses its initiator's key, so cancel it and wait until it has ended"
         } else {
             "If it is still wanted, repeat it with the same initiator and idempotency key, or else cancel it"
@@ -319,6 +325,9 @@ impl TransferRecord {
             TransferState::Waiting if self.is_allowed() => {
                 with_warning("Check the nodes with `quorate cluster status`")
             }
+            TransferState::Waiting if self.has_reason(TOO_FEW_HOLDERS) => with_warning(
+                "Bring the missing nodes back, or if one is lost or restored, cancel it",
+            ),
             TransferState::Unknown => self.next_step_while_unknown(),
             _ if lacks_approvals => {
                 with_warning(&format!("Another attempt needs approval by {missing}"))
@@ -342,7 +351,17 @@ impl TransferRecord {
         let round = self.round_in_question();
         let is_reported =
             round < self.round() || self.chain_outcome() == Some(ReportOutcome::Unpaid);
-        if reason == UnknownReason::AttemptPayable && is_reported && !self.has_marker(round) {
+        let lacks_proof = matches!(
+            reason,
+            UnknownReason::AttemptPayable
+                | UnknownReason::RoundOpen
+                | UnknownReason::MayBeSigned
+                | UnknownReason::MembersChanged
+        );
+        let can_end = self.unproven_rounds().next().is_some() && !self.has_marker(round);
+
+        if lacks_proof && is_reported && can_end {
+            let step = describe_unknown(UnknownReason::AttemptPayable).next_step;
             let command = format!("`quorate transfer end {}`", self.id());
             format!(
                 "{step}, and if none paid, ask approvers to confirm that with {command}; {DO_NOT_PAY_AGAIN} before it is failed."

@@ -127,7 +127,7 @@ pub(crate) fn apply(
     let mut transition = Transition { transfer, writes: Vec::new(), now_ms };
     match event {
         TransferEvent::Announced => transition.on_announced()?,
-        TransferEvent::RequestChanged => transition.update_state()?,
+        TransferEvent::RequestChanged => transition.on_request_changed()?,
         TransferEvent::AttemptAdmitted(claim) => transition.fix_conflict_key(claim),
         TransferEvent::AttemptSigned(attempt) => {
             transition.clear_blocked_report();

@@ -119,7 +119,7 @@ impl Worker {
 
         let mut jobs = self.note_work();
         self.request_permit(&jobs);
-        jobs.retain(|job| !self.is_queued(job));
+        jobs.retain(|job| !self.is_queued(job) && (job.may_attempt || !job.attempts.is_empty()));
 
         // Withdrawals go before gas for deposit addresses. The sort is stable, so each group stays oldest first.
         jobs.sort_by_cached_key(|job| funded_account(job).is_some());

@@ -76,6 +76,19 @@ impl AccountState {
         }
     }
 
+    /// Opens a transfer's current round again, as [`OpenTransfer::reopen_unsigned_round`] does.
+    pub(super) fn reopen_unsigned_round(&mut self, id: Digest, may_cancel: bool) -> Option<u8> {
+        // Only the oldest open round is tracked, so it must not hide a later one that is signed.
+        let mut attempts =
+            self.transfers.get(&id)?.rounds.values().flat_map(|round| &round.attempts);
+        if attempts
+            .any(|attempt| self.record(*attempt).is_some_and(|record| record.signed().is_some()))
+        {
+            return None;
+        }
+        self.transfers.get_mut(&id)?.reopen_unsigned_round(may_cancel)
+    }
+
     /// Adds an attempt that is in the journal, and any of its transfers that are not known yet.
     pub(super) fn add_attempt(&mut self, attempt: SignedAttempt, state: AttemptState) {
         let id = attempt.intent.digest();
@@ -191,7 +204,7 @@ impl AccountState {
         jobs
     }
 
-    /// Returns a transfer's active round, if it has an attempt to track or may get one.
+    /// Returns a transfer's active round, if that has begun or may get an attempt.
     fn job(&self, id: Digest, now_ms: u64) -> Option<Job> {
         let transfer = self.transfers.get(&id)?;
         let number = transfer.active_round()?;

@@ -49,8 +49,13 @@ impl Worker {
         job.progress == Progress::Pending && has_old_attempt
     }
 
-    /// Returns the reason that a job waits although nothing blocks the job itself.
+    /// Returns the reason that a job waits although nothing on the chain blocks it.
     fn wait_reason(&self, job: &Job, stalled_at: Option<u64>) -> Option<Blocked> {
+        if job.is_unsignable && !job.is_abandoned {
+            let detail = "the nodes neither sign this round nor end it".to_owned();
+            return Some(Blocked { id: job.id, problem: Problem::Unsignable, detail });
+        }
+
         if self.is_queued(job) {
             let detail =
                 format!("{MAX_ACTIVE_ADDRESSES} deposit addresses are sending; this one follows");

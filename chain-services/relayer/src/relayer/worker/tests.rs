@@ -147,6 +147,44 @@ fn granted_commitments_free_the_key_although_no_poll_shows_the_end() {
 }
 
 #[test]
+fn an_unsigned_round_is_reopened_if_the_coordinator_has_lost_its_end() {
+    let id = transfer().digest();
+    let idle = |state| TransferUpdate { may_attempt: false, ..update(state, Vec::new()) };
+    for (outcome, update, may_cancel, reopened) in [
+        ("", update("approved", Vec::new()), false, Some(0)),
+        ("", idle("unknown"), true, Some(0)),
+        ("", idle("unknown"), false, None),
+        ("", idle("waiting"), true, None),
+        ("", update("approved", vec![RoundEnd::Waived(Vec::new())]), true, None),
+        ("unpaid", update("approved", Vec::new()), true, None),
+        ("final", update("approved", Vec::new()), true, None),
+    ] {
+        let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+        close(&mut state, outcome);
+        state.update(&update);
+        assert_eq!(state.reopen_unsigned_round(id, may_cancel), reopened, "{outcome}");
+    }
+}
+
+#[test]
+fn a_reopened_round_keeps_its_key_and_hides_no_signed_one() {
+    let id = transfer().digest();
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+    close(&mut state, "");
+    assert_eq!(state.reopen_unsigned_round(id, true), Some(0));
+    assert!(state.can_end_unsigned(&state.jobs(NOW_MS)[0]) && !accepts(&state, 2, NOW_MS));
+    assert!(state.should_adopt(&listed(1, false), id));
+    assert!(!state.should_adopt(&listed(2, false), id));
+
+    state.round_mut(id, 0).expect("a round").commitments = CommitmentRequest::Refused;
+    assert!(state.jobs(NOW_MS)[0].is_unsignable);
+
+    close(&mut state, "");
+    state.add_attempt(attempt(vec![RoundEnd::Waived(Vec::new())], 2), signed());
+    assert_eq!(state.reopen_unsigned_round(id, true), None);
+}
+
+#[test]
 fn a_refused_last_round_is_waived_once_its_transfer_expires() {
     let ended = Vec::from_iter((1..MAX_ROUNDS).map(|_| RoundEnd::Waived(Vec::new())));
     let mut state = AccountState::default();

@@ -146,6 +146,23 @@ impl OpenTransfer {
             || matches!(self.end_of(number), Some(RoundEnd::Waived(_)))
     }
 
+    /// Opens the current round again if the journal has closed it as unsigned, and returns its
+    /// number. A restored coordinator has lost the nodes' commitments for it. Until they repeat
+    /// them, or the chain shows the round unpaid, the transfer can neither continue nor be closed.
+    pub(super) fn reopen_unsigned_round(&mut self, may_cancel: bool) -> Option<u8> {
+        // An open round holds its conflict key, so it stays closed while nothing could free that.
+        let needs_cancellation = self.state == Some(TransferState::Unknown) && may_cancel;
+        if !(self.is_allowed || needs_cancellation) || self.settled_report().is_some() {
+            return None;
+        }
+
+        let number = self.current_round();
+        let round = self.rounds.get_mut(&number)?;
+        round.closing_report.take_if(|report| is_unsigned_round(report))?;
+        round.commitments = CommitmentRequest::DueAt(MonotonicTime::START);
+        Some(number)
+    }
+
     /// Returns the report of the round that paid, or else that of the current round if it is
     /// unpaid.
     pub(super) fn settled_report(&self) -> Option<&v1::ChainReport> {
@@ -231,7 +248,7 @@ impl OpenTransfer {
         !must_wait && attempts.len() < MAX_ATTEMPTS
     }
 
-    /// Returns the job of the active round, if it has an attempt to track or may get one.
+    /// Returns the job of the active round, if that has begun or may get an attempt.
     pub(super) fn job(
         &self,
         id: Digest,
@@ -249,14 +266,23 @@ impl OpenTransfer {
         let conflict_key = signed_key.or(own_key);
         attempts.retain(|attempt| conflict_key_of(attempt, id) == conflict_key);
 
-        let may_attempt = conflict_key == own_key && self.may_attempt(number, &attempts, now_ms);
-        if !may_attempt && attempts.is_empty() {
+        // A reopened round may have lost its attempts. No driver can repeat its conflict key then,
+        // so it can only be ended.
+        let has_lost_attempts = round.is_some() && attempts.is_empty();
+        let may_attempt = conflict_key == own_key
+            && !has_lost_attempts
+            && self.may_attempt(number, &attempts, now_ms);
+        if !may_attempt && round.is_none() {
             return None;
         }
 
         // A round is unsignable if the nodes have refused to end it, and then refused to sign it.
         let has_signature = attempts.iter().any(|attempt| attempt.signed().is_some());
-        let is_unsignable = !has_signature && round.is_some_and(|round| round.is_refused_again);
+        let is_refused = |round: &Round| {
+            round.is_refused_again
+                || (has_lost_attempts && round.commitments == CommitmentRequest::Refused)
+        };
+        let is_unsignable = !has_signature && round.is_some_and(is_refused);
 
         // A round on hold keeps its conflict key until a restored coordinator has regained the
         // initiator's request or the approvals.

@@ -62,9 +62,17 @@ impl Worker {
             self.state.update(update);
         }
 
-        // A transfer that was forgotten may have closed rounds, which must never be opened again.
+        // A transfer that was forgotten may have closed rounds, which keep their conflict keys.
         if !unknown.is_empty() {
             self.restore_rounds(unknown).await?;
+        }
+
+        let may_cancel = self.may_cancel();
+        for update in &updates {
+            let id = update.transfer.digest();
+            if let Some(round) = self.state.reopen_unsigned_round(id, may_cancel) {
+                self.relayer.journal.reopen(id, round).await?;
+            }
         }
         self.adopt_attempts(updates).await
     }

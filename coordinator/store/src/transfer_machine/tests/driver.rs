@@ -58,6 +58,8 @@ pub(super) enum Step {
     Close,
     /// The grace period passes without an answer from the nodes.
     Timeout,
+    /// The grace period passes, and a node still lacks the evidence for a round.
+    RoundOpen,
     KeyTaken,
 }
 
@@ -183,6 +185,10 @@ impl Driver {
             Step::Timeout => {
                 self.now_ms = self.now_ms.saturating_add(CLOSING_GRACE_MS);
                 self.fail_closing(UnknownReason::NodesUnavailable, false);
+            }
+            Step::RoundOpen => {
+                self.now_ms = self.now_ms.saturating_add(CLOSING_GRACE_MS);
+                self.fail_closing(UnknownReason::RoundOpen, false);
             }
             Step::KeyTaken => self.fail_closing(UnknownReason::KeyTaken, true),
         }

@@ -8,7 +8,10 @@ use super::{
     CANCEL, RETRIED, SIGNED,
     driver::{
         Driver,
-        Step::{ApproveEnding, Attempt, CancelRetry, Close, ExpireRetry, Release, Report},
+        Step::{
+            Announce, ApproveEnding, ApproveRetry, Attempt, CancelRetry, Close, ExpireRetry,
+            FailSigning, Relearn, Release, Report, RoundOpen, Unpaid, Unsigned,
+        },
     },
     explore, states,
 };
@@ -89,6 +92,47 @@ fn an_approved_ending_fails_the_transfer_once_the_nodes_have_closed_it() {
         assert_eq!(state_of_ending(&closed), State::Released);
         assert_eq!(closed.transfer.payable().count(), 0);
     }
+}
+
+/// Returns a cancelled transfer whose unsigned round a restored node keeps the others from ending.
+fn unsignable() -> Driver {
+    Driver::after(&[Announce, Relearn(0, false), CANCEL, RoundOpen])
+}
+
+#[test]
+fn approvers_can_end_an_unsigned_round_once_it_is_reported_as_unpaid() {
+    let unreported = unsignable().then(&[Unpaid(2), ApproveEnding(0)]).transfer;
+    assert!(unreported.retries.is_empty());
+    assert!(!unreported.next_step().contains("`quorate transfer end "));
+
+    let reported = unsignable().then(&[Unpaid(1)]);
+    assert!(reported.transfer.next_step().contains("`quorate transfer end "));
+
+    let approved = reported.then(&[ApproveEnding(0)]).transfer;
+    assert_eq!(Vec::from_iter(approved.round_evidence().into_keys()), [0]);
+    assert!(!approved.next_step().contains("`quorate transfer end "));
+}
+
+#[test]
+fn an_approved_ending_makes_a_postponed_closing_due() {
+    let postponed = Driver::after(&[Announce, Attempt(1), FailSigning, CANCEL, RoundOpen]);
+    let approved = postponed.then(&[Unpaid(1), ApproveEnding(0)]).transfer;
+    assert_eq!(approved.approved_ending_ids().len(), 1);
+    assert!(postponed.transfer.closing.due_ms > Some(approved.updated_ms));
+    assert_eq!(approved.closing.due_ms, Some(approved.updated_ms));
+}
+
+#[test]
+fn a_round_that_the_nodes_have_ended_needs_no_ending() {
+    let waived = Driver::after(&[Announce, Relearn(0, false), Unsigned(0), Attempt(2), Release]);
+    assert_eq!(waived.then(&[CANCEL]).transfer.round_in_question(), 1);
+}
+
+#[test]
+fn an_unsigned_round_whose_nonce_was_cancelled_can_be_retried() {
+    let reported = Driver::after(&[Announce, Relearn(0, false), Unpaid(1)]);
+    assert_eq!(reported.transfer.unknown_reason(), Some(UnknownReason::ReportedUnpaid));
+    assert_eq!(reported.then(&[ApproveRetry]).transfer.round(), 1);
 }
 
 #[test]
