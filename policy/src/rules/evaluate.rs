@@ -445,7 +445,7 @@ fn decide_request<'a>(
     }
 
     match Payload::decode(&signed.intent().raw_tx) {
-        Ok(None) if approved_cancellation::is_requested(signed.intent()) => {
+        Ok(None) if approved_cancellation::is_requested(signed.intent(), &request) => {
             approved_cancellation::decide(evaluation, signed, request, denials)
         }
         Ok(None) => raw::decide(evaluation, signed, request, denials),

@@ -20,6 +20,10 @@ pub(super) async fn run(context: &Context, args: &CancelNonceArgs) -> Result<Rep
     let initiator = Initiator { id, key };
     let client = context.connect("client").await?;
     let policy = active_policy(&client).await?;
+    if !policy.has_safe_meanings() {
+        return Err(Fail::invalid("approvers can cancel a nonce only in schema 4")
+            .hint("run `quorate policy upgrade`"));
+    }
     let wallet = client.reported_wallet(&args.wallet).await?;
     let id = WalletId::parse(wallet_id(&args.wallet)).ok();
     let Some(entry) = id.and_then(|id| policy.wallets().get(&id)) else {

@@ -23,13 +23,18 @@ use crate::rules::limit_counter::{CountedQuantity, LimitCounter, LimitDemand};
 use crate::rules::scope_key::ScopeKey;
 
 /// The part before the first colon of an approved cancellation's idempotency key. The request
-/// selects this evaluation itself, so that no change of the rules can switch it on or off.
+/// selects this evaluation itself, so that no tightening can switch it on or off.
 pub const KEY_PREFIX: &str = "cancel-nonce";
 
 const WINDOW: Period = Period::from_ms(5 * 60_000);
 
-pub(super) fn is_requested(intent: &Intent) -> bool {
+/// Earlier releases let backends choose any idempotency key. So the prefix has no meaning under
+/// their schemas, nor for a transaction that does more than use up a nonce.
+pub(super) fn is_requested(intent: &Intent, request: &Request<'_>) -> bool {
     intent.idempotency_key.split_once(':').is_some_and(|(prefix, _)| prefix == KEY_PREFIX)
+        && request.document.has_safe_meanings()
+        && request.is_cancellation()
+        && account_nonce(&request.transaction.conflicts).is_some()
 }
 
 /// Evaluates it like a relayer's cancellation: no allow rule applies, deny rules and restrictions
@@ -76,19 +81,12 @@ fn terms(
     evaluation: &Evaluation<'_>,
     request: &Request<'_>,
 ) -> Result<(Rule, CancellationLimit), Reason> {
-    let refuse = |message: &str, remedy: &str| Reason::new(Code::NoRule, message).remedy(remedy);
-    if !request.is_cancellation() || account_nonce(&request.transaction.conflicts).is_none() {
-        let message = "a cancellation must be an EVM transaction that sends nothing to itself";
-        return Err(refuse(message, "use `quorate wallet cancel-nonce`"));
-    }
-    if !evaluation.document.has_safe_meanings() {
-        let message = "approvers can cancel a nonce only in schema 4";
-        return Err(refuse(message, "run `quorate policy upgrade`"));
-    }
     let relayer = relayer(evaluation, request)?;
     let Some(cancellations) = relayer.cancellations else {
         let message = format!("relayer {} allows no cancellations", relayer.id);
-        return Err(refuse(&message, "set its cancellations in the policy"));
+        return Err(
+            Reason::new(Code::NoRule, message).remedy("set its cancellations in the policy")
+        );
     };
 
     let mut rule = retry_rule(relayer)?;

@@ -94,10 +94,21 @@ fn one_person_is_never_enough() {
 }
 
 #[test]
+fn the_prefix_leaves_other_requests_to_the_rules() {
+    let party = Party::new(&policy(ANYWHERE), keys());
+    party.approved(&party.cancel(&coins(DESK, 1, 3), "svc:payout"), &[]);
+
+    // Release 0.1.7 signs this too, and its receipt must verify.
+    let party = Party::new(&text(ANYWHERE), keys());
+    party.approved(&party.cancel(&cancellation(3), "svc:payout"), &[]);
+}
+
+#[test]
 fn approvals_lift_no_other_check() {
     let party = Party::new(&policy(""), keys());
-    for payment in [coins(account(&[]), 1, 3), coins(DESK, 0, 3), tokens(0, 3)] {
-        party.assert_denied(&party.cancel(&payment, "alice"), Code::NoRule, "nothing to itself");
+    let with_data = TxEip1559 { input: vec![1; 4].into(), ..cancellation(3) };
+    for payment in [coins(account(&[]), 1, 3), coins(DESK, 0, 3), tokens(0, 3), with_data] {
+        party.assert_denied(&party.cancel(&payment, "alice"), Code::NoRule, "no rule allows");
     }
     for (gwei, code, words) in [(3, Code::Limit, "5m limit"), (101, Code::FeeTooHigh, "at most")] {
         let costly = TxEip1559 { max_fee_per_gas: gwei * 1_000_000_000, ..cancellation(3) };
@@ -109,7 +120,7 @@ fn approvals_lift_no_other_check() {
         (policy(deny), Code::DeniedByRule, "deny rule"),
         (policy("").edit("cancellations =", "# "), Code::NoRule, "set its cancellations"),
         (policy("").edit("retry_approvals =", "# "), Code::NoRule, "set its retry_approvals"),
-        (text(""), Code::NoRule, "schema 4"),
+        (text(""), Code::NoRule, "no rule allows"),
     ] {
         let party = Party::new(&text, keys());
         party.assert_denied(&party.cancel(&cancellation(3), "alice"), code, words);
