@@ -119,8 +119,11 @@ impl Slot<'_> {
 pub(super) fn slots<'a>(sender: Sender, work: &'a Workload, next_nonce: u64) -> Slots<'a> {
     let mut slots: Slots<'a> = BTreeMap::new();
     let mut jobs = Vec::from_iter(work.jobs.iter().filter(|job| sender.nonce_of(job).is_some()));
-    // After a restore, two jobs can have one nonce. It belongs to the one that may be signed.
-    jobs.sort_by_key(|job| (!job.has_signed_attempt(), !job.has_lost_signature));
+    // After a restore, two jobs can have one nonce. It belongs to the one that may be signed, or
+    // else to the one that can still be. The other's cancellation would displace its payment.
+    jobs.sort_by_key(|job| {
+        (!job.has_signed_attempt(), !job.has_lost_signature, job.is_abandoned || job.is_unsignable)
+    });
 
     let mut add = |job: Option<&'a Job>, record: &'a AttemptRecord| {
         let Some(transaction) = UnsignedTransaction::decode(&record.transaction) else { return };

@@ -333,6 +333,25 @@ async fn a_round_that_will_not_pay_does_not_wait_for_cancel_after() {
 }
 
 #[tokio::test]
+async fn a_reopened_round_does_not_cancel_a_nonce_that_another_transfer_has_taken() {
+    let refused = attempted(Asset::Native, 0, AttemptState::Refused { is_conflict: false });
+    let reopened = Job { id: [7; 32], may_attempt: false, ..refused.clone() };
+    let stopped = Job { is_abandoned: true, is_stopped: true, ..reopened.clone() };
+    let unsignable = Job { is_unsignable: true, ..reopened };
+    let signing = attempted(Asset::Native, 0, AttemptState::Signing);
+    let behind = attempted(Asset::Native, 1, signed());
+
+    for reopened in [stopped, unsignable] {
+        for (taker, attempts) in [(&signing, 0), (&refused, 1)] {
+            let jobs = [reopened.clone(), taker.clone(), behind.clone()];
+            let plan = plan_after(&mut *driver(growing()).await, &jobs, 2 * MINUTE_MS).await;
+            assert_eq!(plan.drafts.len(), attempts, "{plan:?}");
+            assert!(plan.drafts.iter().all(|draft| draft.claims == taker.attempts[0].claims));
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_relearnt_transfer_keeps_its_nonce_and_is_named_as_the_obstacle() {
     for (is_on_hold, cancellations) in [(true, 0), (false, 1)] {
         let lost = Job {
