@@ -149,6 +149,21 @@ has_mined() {
     rpc eth_getBalance "\"$recipient\",\"latest\"" && grep -q "\"$(printf '0x%x' $(($2 * 10 ** 16)))\"" "$output"
 }
 
+# Hangs nodes 1 and 2, and resumes the relayer. The coordinator admits its attempt only until it notices that they hang.
+# If the relayer was too slow, nothing can be signed yet, so this undoes both steps and fails.
+attempt_while_signers_hang() {
+  kill -STOP "${pids[node1]}" "${pids[node2]}"
+  kill -CONT "${pids[relayer]}"
+  connected 1
+  eventually shows payroll "quorate transfer status --idempotency-key $1 --json" '"attempts":'
+  if grep -Fq '"attempts":[{' "$output"; then return; fi
+  kill -STOP "${pids[relayer]}"
+  kill -CONT "${pids[node1]}" "${pids[node2]}"
+  connected 3
+  eventually shows payroll "quorate transfer status --idempotency-key $1" '^state +approved'
+  return 1
+}
+
 # Has the nodes waive a round that only node 3 has acknowledged: the signers hang, and the attempt expires before a freeze.
 # Copies node 1's disk first.
 waive_round() {
@@ -157,16 +172,13 @@ waive_round() {
   on olga 'quorate node drain 3'
   kill -STOP "${pids[relayer]}"
   transfer "$1" approved
-  kill -STOP "${pids[node1]}" "${pids[node2]}"
-  kill -CONT "${pids[relayer]}"
-  eventually shows payroll "quorate transfer status --idempotency-key $1 --json" '"state":"signing"'
-  connected 1
+  eventually attempt_while_signers_hang "$1"
   stop node1 KILL && stop node2 KILL && stop relayer
   wait_five_minutes node1 node2 node3
   on alice 'quorate freeze'
   start relayer
   eventually grep -q '"outcome":"waived"' "$practice/relayer.log"
-  values[RECIPIENT]=$recipient
+  values['RECIPIENT']=$recipient
 }
 
 # Loses the coordinator's store, and recovers node 1 from that copy. Only the relayer and the other nodes then know of the waiver.
