@@ -227,7 +227,7 @@ fn check_guardian(policy: &Document, id: &str, key: [u8; 32]) -> Finding {
 
 /// Lists the main addresses that a watcher follows.
 async fn check_watched(client: &Client, chains: &Chains, settings: &WatchSettings) -> Vec<Check> {
-    let mut wallets = match client.confirmed_wallets().await {
+    let mut wallets = match client.wallets().await {
         Ok(wallets) => wallets,
         Err(error) => return vec![Check::new("wallets", Err(error.to_string()))],
     };

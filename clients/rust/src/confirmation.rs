@@ -61,20 +61,9 @@ impl Client {
     /// Returns the wallets of the active policy, as a threshold of nodes confirm them.
     ///
     /// # Errors
-    /// [`Error::Retry`] if too few nodes confirm the policy or a key or, except on a test network,
-    /// have backed up that key. [`Error::Stop`] if the coordinator contradicts them.
+    /// [`Error::Retry`] if too few nodes confirm the policy or a key, [`Error::Stop`] if the
+    /// coordinator contradicts them.
     pub async fn wallets(&self) -> Result<Vec<Wallet>, Error> {
-        let confirmed = with_retries(|| self.confirm_wallets(None)).await?;
-        confirmed.iter().try_for_each(ConfirmedWallet::require_backups)?;
-        Ok(confirmed.into_iter().map(|confirmed| confirmed.wallet).collect())
-    }
-
-    /// Like [`wallets`](Self::wallets), but also without backups. Never hand out their addresses.
-    ///
-    /// # Errors
-    /// As [`wallets`](Self::wallets).
-    #[doc(hidden)]
-    pub async fn confirmed_wallets(&self) -> Result<Vec<Wallet>, Error> {
         let confirmed = with_retries(|| self.confirm_wallets(None)).await?;
         Ok(confirmed.into_iter().map(|confirmed| confirmed.wallet).collect())
     }
@@ -85,10 +74,13 @@ impl Client {
     /// # Errors
     /// [`Fix::Unknown`] when the active policy has no such wallet, [`Fix::Malformed`] without the
     /// feature of its chain, or for a deposit address beyond the range that the watcher follows;
-    /// otherwise as [`wallets`](Self::wallets).
+    /// [`Error::Retry`] for a deposit address on a main network whose key lacks backups; otherwise as
+    /// [`wallets`](Self::wallets).
     pub async fn wallet(&self, id: &str) -> Result<Wallet, Error> {
         let wallet = self.confirmed_wallet(id).await?;
-        let main_id = id.split_once('/').map_or(id, |(main_id, _)| main_id);
+        // Backends build payments from the main address, which missing backups must not stop.
+        let Some((main_id, _)) = id.split_once('/') else { return Ok(wallet) };
+
         // Backups may have been made since the wallet was cached.
         if self.cached_confirmation(main_id).is_some_and(|cached| cached.backup_shortage.is_some())
         {

@@ -169,7 +169,7 @@ async fn an_address_on_a_main_network_needs_backups_that_rebuild_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_rust_client_gives_an_address_on_a_main_network_only_with_backups() {
+async fn the_rust_client_gives_deposit_addresses_on_a_main_network_only_with_backups() {
     let (mut cluster, _dir) = long_lived_cluster();
     let root = &cluster.layout().root().to_owned();
     cluster.start().await.expect("all services come up");
@@ -185,12 +185,11 @@ async fn the_rust_client_gives_an_address_on_a_main_network_only_with_backups() 
     let client = cluster.client("client").await.expect("a client");
     let sender = client.confirmed_wallet("hot/7").await.expect("a wallet");
     assert_eq!(sender.chain, "solana:mainnet");
-    let refusals = [
-        client.wallet("hot").await.err(),
-        client.wallet("hot/7").await.err(),
-        client.wallets().await.err(),
-        client.deposit_addresses("hot").await.err(),
-    ];
+    let main = client.wallet("hot").await.expect("a wallet");
+    assert_eq!(client.wallets().await.expect("the wallets")[0].address, main.address);
+
+    let refusals =
+        [client.wallet("hot/7").await.err(), client.deposit_addresses("hot").await.err()];
     for refusal in refusals {
         let Some(Error::Retry(cause)) = refusal else { panic!("{refusal:?}") };
         assert!(cause.to_string().contains("only 0 of the 2 shares"), "{cause}");

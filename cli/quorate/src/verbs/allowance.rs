@@ -96,7 +96,7 @@ async fn list(context: &Context, args: &AllowanceListArgs) -> Result<Reply, Fail
         wallets.push(client.confirmed_wallet(id).await?);
     }
     if wallets.is_empty() {
-        wallets = client.confirmed_wallets().await?;
+        wallets = client.wallets().await?;
         wallets.retain(|wallet| evm_chain(wallet).is_ok() && !wallet.address.is_empty());
     }
 

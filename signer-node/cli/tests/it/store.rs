@@ -13,9 +13,10 @@ fn check_config_accepts_a_node_and_refers_a_coordinator_to_quorate() {
 #[test]
 fn init_creates_a_store_and_never_overwrites_one() {
     let (_cluster, dir) = new_cluster();
-    expect_exit(dir.path(), "init --dir new-node", 0);
+    let init = format!("init --dir new-node --policy {}", "9c".repeat(32));
+    expect_exit(dir.path(), &init, 0);
     assert!(dir.path().join("new-node/node.db").exists());
-    expect_exit(dir.path(), "init --dir new-node", 3);
+    expect_exit(dir.path(), &init, 3);
 }
 
 #[test]
