@@ -6,7 +6,9 @@ import { test } from "node:test";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { bitcoin, splitAdvice } from "../src/chains/bitcoin.js";
 
-const file = JSON.parse(readFileSync(new URL("../../../../tests/vectors/client/psbt_inputs.json", import.meta.url), "utf8"));
+const file = JSON.parse(
+  readFileSync(new URL("../../../../tests/vectors/client/psbt_inputs.json", import.meta.url), "utf8"),
+);
 
 function key(scheme: string, chain = "bitcoin:regtest") {
   return { chain, scheme, publicKey: hexToBytes(file.public_key), chainCode: hexToBytes(file.chain_code) };

@@ -8,7 +8,9 @@ import { tron } from "../src/chains/tron.js";
 
 type Vector = Record<"raw" | "signature" | "signed", string>;
 
-const file = JSON.parse(readFileSync(new URL("../../../../tests/vectors/tron/transactions.json", import.meta.url), "utf8"));
+const file = JSON.parse(
+  readFileSync(new URL("../../../../tests/vectors/tron/transactions.json", import.meta.url), "utf8"),
+);
 const key = {
   chain: "tron:nile",
   scheme: "ecdsa",

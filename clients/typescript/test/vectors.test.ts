@@ -25,7 +25,9 @@ interface Case {
 }
 
 async function load<T>(name: string) {
-  const file = JSON.parse(readFileSync(new URL(`../../../../tests/vectors/client/${name}.json`, import.meta.url), "utf8"));
+  const file = JSON.parse(
+    readFileSync(new URL(`../../../../tests/vectors/client/${name}.json`, import.meta.url), "utf8"),
+  );
   assert.ok(file.cases.length > 0);
   const who = { clusterId: file.cluster_id, initiator: file.initiator, key: await localKey(file.seed) };
   return { who, nowMs: file.now_ms as number, cases: file.cases as T[] };
