@@ -2,10 +2,13 @@
 
 from dataclasses import replace
 
+import grpc_client
+from cluster import NODE_CONFIG
 from history import Fault
 from model import LARGE_COINS, RELAYED, Payment
 from operations import backups, budgets, load, payments, policies, recovery, transfers
-from party import Party
+from party import Json, Party
+from waiting import poll
 from world import World
 
 
@@ -27,7 +30,11 @@ def upgrade(world: World) -> None:
         for host in (*cluster.coordinators, *cluster.nodes.values()):
             cluster.operator.retry("cluster", "upgrade-check")
             _upgrade_host(world, host, sent)
+        for host in cluster.nodes.values():
+            _turn_on_backups(world, host)
+            _upgrade_host(world, host, sent)
         _upgrade_host(world, cluster.relayer, sent)
+        cluster.operator.run("wallet", "pins", "--out", "pins.json")
         for party in cluster.parties:
             if not party.is_running:
                 party.upgrade()
@@ -47,7 +54,8 @@ def upgrade(world: World) -> None:
     for _ in range(3):
         budgets.spend(world)
     policies.install(world, replace(world.decisions.policy, is_strict=False))
-    # The only backups are those of the release.
+    _check_fitness(world)
+    # The restore uses the backups of the release.
     recovery.restore_nodes(world, 1)
 
 
@@ -57,3 +65,22 @@ def _upgrade_host(world: World, host: Party, sent: list[Payment]) -> None:
     load.wait_for_payments(world, sent)
     recovery.wait_until_healed(world)
     payments.pay_any(world)
+
+
+def _turn_on_backups(world: World, host: Party) -> None:
+    folder = host.home / "automatic-backups"
+    folder.mkdir(mode=0o700)
+    host.append(NODE_CONFIG, f'\n[backup]\nfolder = "{folder}"\nrecipients = "{world.recovery_key}"\n')
+
+
+def _check_fitness(world: World) -> None:
+    relayer = world.cluster.scripted_relayer
+
+    def read_status() -> Json:
+        # Every relayer of the policy must poll, and the scripted one has no service that does.
+        grpc_client.call(world, relayer, "Transfers/PollTransfers", grpc_client.encode({1: relayer.name, 2: "script"}))
+        return world.cluster.operator.attempt("status").body
+
+    # The nodes back up a new policy a moment after it takes effect.
+    if not poll(lambda: read_status().get("fit_for_funds")):
+        raise Fault("liveness", f"the upgraded cluster is not fit for funds: {read_status().get('unfit')}")
