@@ -1,6 +1,7 @@
 """Describes the machine of a benchmark, checks that it is idle, and starts PostgreSQL on it."""
 
 import os
+import random
 import re
 import shutil
 import socket
@@ -8,7 +9,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -17,6 +18,8 @@ INSTRUCTIONS = {"sha_ni": "SHA", "sha2": "SHA", "avx2": "AVX2", "avx512f": "AVX-
 # An idle machine uses less than this part of one core.
 IDLE_CORES = 0.2
 ANVIL = os.environ.get("QUORATE_ANVIL") or "anvil"
+# Below the ephemeral range, so that no proxy or outgoing connection takes a port before its service listens.
+UNUSED_PORTS = random.sample(range(20_000, 30_000), 10_000)
 
 
 def output(*command: str | Path, cwd: Path = ROOT, env: dict[str, str] | None = None) -> str:
@@ -66,8 +69,10 @@ def becomes_idle(seconds: int) -> bool:
 
 
 def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        return int(free.getsockname()[1])
+    while True:
+        port = UNUSED_PORTS.pop()
+        with suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            return port
 
 
 def postgres_programs() -> Path | None:
