@@ -9,7 +9,6 @@ Usage: watcher.py PATH_TO_QUORATE
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -18,6 +17,8 @@ import tomllib
 import urllib.request
 from pathlib import Path
 from typing import Any, TypedDict
+
+import machine
 
 SIZES = [1_000, 100_000]
 BLOCKS, TRANSACTIONS = 100, 20
@@ -38,8 +39,7 @@ def call(url: str, method: str, *params: object) -> Any:
 
 class Watcher:
     def __init__(self, quorate: str, cluster: Path, url: str, addresses: int) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.port = free.getsockname()[1]
+        self.port = machine.free_port()
         config = cluster / f"watcher-{addresses}.toml"
         config.write_text(
             f'id = "watcher"\nkey = "client/initiator.key"\ncluster = "cluster.toml"\njournal = "watcher-{addresses}.db"\nlog = "error"\n'
