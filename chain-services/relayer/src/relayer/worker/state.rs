@@ -227,8 +227,9 @@ impl AccountState {
     ) -> Option<v1::ChainReport> {
         job.progress = match progress {
             // Non-signing commitments are the better end, because the next round then needs no
-            // approvers. An unpaid round therefore stays open while it can still get them.
-            Progress::Unpaid(..) if self.can_end_unsigned(&job) => Progress::Used,
+            // approvers. They are the only end if the coordinator refuses the round's attempts
+            // without storing them. An unpaid round therefore stays open while it may get them.
+            Progress::Unpaid(..) if self.may_get_commitments(&job) => Progress::Used,
             other => other,
         };
 
@@ -298,14 +299,21 @@ impl AccountState {
         records.all(|record| matches!(record.state, AttemptState::Refused { .. }))
     }
 
-    /// Returns whether the nodes can be asked for non-signing commitments for a job's round: they
-    /// have refused all its attempts, and have not refused such a request before.
-    pub(super) fn can_end_unsigned(&self, job: &Job) -> bool {
+    /// Returns whether a job's round may yet end with non-signing commitments: none of its attempts
+    /// is signed, and the nodes have not refused such a request before.
+    fn may_get_commitments(&self, job: &Job) -> bool {
         let Some(transfer) = self.transfers.get(&job.id) else { return false };
         let Some(round) = transfer.rounds.get(&job.round) else { return false };
         transfer.may_request_commitments(job)
             && round.commitments != CommitmentRequest::Refused
-            && self.are_all_refused(round)
+            && self.records(&round.attempts).iter().all(|record| record.signed().is_none())
+    }
+
+    /// Returns whether the nodes can be asked for those commitments now, because they have refused
+    /// all attempts of the round.
+    pub(super) fn can_end_unsigned(&self, job: &Job) -> bool {
+        self.may_get_commitments(job)
+            && self.round(job.id, job.round).is_some_and(|round| self.are_all_refused(round))
     }
 
     /// Returns the reports that close the rounds which will never be signed: all their attempts

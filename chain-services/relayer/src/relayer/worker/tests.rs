@@ -147,6 +147,25 @@ fn granted_commitments_free_the_key_although_no_poll_shows_the_end() {
 }
 
 #[test]
+fn a_round_whose_key_is_used_stays_open_while_it_may_get_commitments() {
+    let due = CommitmentRequest::DueAt(MonotonicTime::START);
+    let refused = AttemptState::Refused { is_conflict: true };
+    for (attempt_state, commitments, is_closed) in [
+        (AttemptState::Signing, due, false),
+        (refused.clone(), due, false),
+        (refused, CommitmentRequest::Refused, true),
+        (signed(), due, true),
+    ] {
+        let mut state = with_attempt(attempt_state.clone());
+        state.round_mut(transfer().digest(), 0).expect("a round").commitments = commitments;
+        let job = state.jobs(NOW_MS).pop().expect("a job");
+        let at = Inclusion { hash: "0x02".to_owned(), block: 1, fee: Amount::ZERO };
+        let closing = state.set_progress(job, Progress::Unpaid(Problem::ConflictKeyUsed, at));
+        assert_eq!(closing.is_some(), is_closed, "{attempt_state:?}, {commitments:?}");
+    }
+}
+
+#[test]
 fn an_unsigned_round_is_reopened_if_the_coordinator_has_lost_its_end() {
     let id = transfer().digest();
     let idle = |state| TransferUpdate { may_attempt: false, ..update(state, Vec::new()) };
