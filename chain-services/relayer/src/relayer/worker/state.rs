@@ -229,7 +229,10 @@ impl AccountState {
             // Non-signing commitments are the better end, because the next round then needs no
             // approvers. They are the only end if the coordinator refuses the round's attempts
             // without storing them. An unpaid round therefore stays open while it may get them.
-            Progress::Unpaid(..) if self.may_get_commitments(&job) => Progress::Used,
+            // The coordinator collects none for an abandoned round, and may need the report.
+            Progress::Unpaid(..) if !job.is_abandoned && self.may_get_commitments(&job) => {
+                Progress::Used
+            }
             other => other,
         };
 

@@ -75,6 +75,11 @@ fn listed(key: u8, is_signed: bool) -> ListedAttempt {
     ListedAttempt { attempt: attempt(Vec::new(), key), hash }
 }
 
+fn key_used() -> Progress {
+    let at = Inclusion { hash: "0x02".to_owned(), block: 1, fee: Amount::ZERO };
+    Progress::Unpaid(Problem::ConflictKeyUsed, at)
+}
+
 fn close(state: &mut AccountState, outcome: &str) {
     let waived = report::unsigned_round(transfer().digest(), 0);
     state.close(&[v1::ChainReport { outcome: outcome.to_owned(), ..waived }]);
@@ -159,9 +164,19 @@ fn a_round_whose_key_is_used_stays_open_while_it_may_get_commitments() {
         let mut state = with_attempt(attempt_state.clone());
         state.round_mut(transfer().digest(), 0).expect("a round").commitments = commitments;
         let job = state.jobs(NOW_MS).pop().expect("a job");
-        let at = Inclusion { hash: "0x02".to_owned(), block: 1, fee: Amount::ZERO };
-        let closing = state.set_progress(job, Progress::Unpaid(Problem::ConflictKeyUsed, at));
+        let closing = state.set_progress(job, key_used());
         assert_eq!(closing.is_some(), is_closed, "{attempt_state:?}, {commitments:?}");
+    }
+}
+
+#[test]
+fn a_stopped_round_whose_key_is_used_is_reported_as_unpaid() {
+    for attempt_state in [AttemptState::Signing, AttemptState::Refused { is_conflict: false }] {
+        let mut state = with_attempt(attempt_state);
+        let signed = update("signed", Vec::new());
+        state.update(&TransferUpdate { is_stopped: true, may_attempt: false, ..signed });
+        let job = state.jobs(NOW_MS).pop().expect("a job");
+        assert_eq!(state.set_progress(job, key_used()).expect("a report").outcome, "unpaid");
     }
 }
 
