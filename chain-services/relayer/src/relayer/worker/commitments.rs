@@ -17,7 +17,7 @@ use quorate_client::{Error, Fix};
 
 use super::{
     Worker, report,
-    round::{CommitmentRequest, REFUSAL_BACKOFF, RoundId},
+    round::{CommitmentRequest, REFUSAL_BACKOFF, Round, RoundId},
     tasks::{LOG_TARGET, TaskResult},
 };
 
@@ -50,36 +50,10 @@ impl Worker {
         }
     }
 
-    /// Applies the answer to a request for commitments. `Ok(true)` means that the round has ended.
-    /// `Ok(false)` means that the coordinator has ignored the request, because it is ending the
-    /// whole transfer.
     pub(super) fn on_commitments(&mut self, id: RoundId, has_ended: &Result<bool, Error>) {
         let may_cancel = self.may_cancel();
         let Some(round) = self.state.round_mut(id.transfer, id.number) else { return };
-
-        match has_ended {
-            // To end the transfer, the coordinator may need proof that the conflict key is used up.
-            // The round keeps the key for a cancellation, which uses it and pays nothing.
-            Ok(false) if may_cancel => round.commitments = CommitmentRequest::Refused,
-            // The key is freed. That is right for an ignored request too: without cancellations,
-            // only the next transfer can use the key up.
-            Ok(_) => {
-                // A transfer has few rounds, so each one waits longer before it starts.
-                let pause = REFUSAL_BACKOFF.nth(id.number.into());
-                round.commitments = CommitmentRequest::Granted;
-                round.resume_at = MonotonicTime::now().plus_ms(to_ms(pause));
-            }
-            // The nodes do not commit, because they may have signed. They are reachable, so another
-            // attempt is made at once, to learn whether they sign this round.
-            Err(Error::Fix(Fix::Conflict { .. })) => {
-                round.commitments = CommitmentRequest::Refused;
-                round.resume_at = MonotonicTime::START;
-            }
-            Err(_) => {
-                let retry_at = MonotonicTime::now().plus_ms(COMMITMENT_PAUSE_MS);
-                round.commitments = CommitmentRequest::DueAt(retry_at);
-            }
-        }
+        round.on_commitments(id.number, has_ended, may_cancel);
 
         if let Err(error) = has_ended {
             tracing::warn!(
@@ -88,6 +62,45 @@ impl Worker {
                 %error,
                 "failed to waive a round"
             );
+        }
+    }
+}
+
+impl Round {
+    /// Applies the answer to a request for commitments. `Ok(true)` means that the round has ended.
+    /// `Ok(false)` means that the coordinator has ignored the request, because it is ending the
+    /// whole transfer.
+    pub(super) fn on_commitments(
+        &mut self,
+        number: u8,
+        has_ended: &Result<bool, Error>,
+        may_cancel: bool,
+    ) {
+        match has_ended {
+            // To end the transfer, the coordinator may need proof that the conflict key is used up.
+            // The round stays open to report that, or keeps the key for a cancellation, which uses
+            // it and pays nothing.
+            Ok(false) if self.is_unpaid || may_cancel => {
+                self.commitments = CommitmentRequest::Refused;
+            }
+            // The key is freed. That is right for an ignored request too: without cancellations,
+            // only the next transfer can use the key up.
+            Ok(_) => {
+                // A transfer has few rounds, so each one waits longer before it starts.
+                let pause = REFUSAL_BACKOFF.nth(number.into());
+                self.commitments = CommitmentRequest::Granted;
+                self.resume_at = MonotonicTime::now().plus_ms(to_ms(pause));
+            }
+            // The nodes do not commit, because they may have signed. They are reachable, so another
+            // attempt is made at once, to learn whether they sign this round.
+            Err(Error::Fix(Fix::Conflict { .. })) => {
+                self.commitments = CommitmentRequest::Refused;
+                self.resume_at = MonotonicTime::START;
+            }
+            Err(_) => {
+                let retry_at = MonotonicTime::now().plus_ms(COMMITMENT_PAUSE_MS);
+                self.commitments = CommitmentRequest::DueAt(retry_at);
+            }
         }
     }
 }

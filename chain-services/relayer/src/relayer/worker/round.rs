@@ -49,6 +49,8 @@ pub(super) struct Round {
     /// The ids of its attempts, oldest first.
     pub(super) attempts: Vec<Digest>,
     pub(super) progress: Progress,
+    /// Whether a final block shows it unpaid. It may still be open, to get the commitments.
+    pub(super) is_unpaid: bool,
     /// The number of refusals since the last signature.
     refusals: u32,
     /// The time before which no attempt is made.
@@ -89,6 +91,7 @@ impl Round {
             closing_report: None,
             attempts: Vec::new(),
             progress: Progress::Pending,
+            is_unpaid: false,
             refusals: 0,
             resume_at: MonotonicTime::START,
             commitments: CommitmentRequest::DueAt(MonotonicTime::START),

@@ -225,20 +225,19 @@ impl AccountState {
         mut job: Job,
         progress: Progress,
     ) -> Option<v1::ChainReport> {
+        let is_unpaid = matches!(progress, Progress::Unpaid(..));
         job.progress = match progress {
             // Non-signing commitments are the better end, because the next round then needs no
             // approvers. They are the only end if the coordinator refuses the round's attempts
             // without storing them. An unpaid round therefore stays open while it may get them.
-            // The coordinator collects none for an abandoned round, and may need the report.
-            Progress::Unpaid(..) if !job.is_abandoned && self.may_get_commitments(&job) => {
-                Progress::Used
-            }
+            Progress::Unpaid(..) if self.may_get_commitments(&job) => Progress::Used,
             other => other,
         };
 
         let transfer = self.transfers.get_mut(&job.id)?;
         if let Some(round) = transfer.rounds.get_mut(&job.round) {
             round.progress = job.progress.clone();
+            round.is_unpaid = is_unpaid;
             return report::settled(&job);
         }
 

@@ -170,13 +170,21 @@ fn a_round_whose_key_is_used_stays_open_while_it_may_get_commitments() {
 }
 
 #[test]
-fn a_stopped_round_whose_key_is_used_is_reported_as_unpaid() {
-    for attempt_state in [AttemptState::Signing, AttemptState::Refused { is_conflict: false }] {
-        let mut state = with_attempt(attempt_state);
-        let signed = update("signed", Vec::new());
-        state.update(&TransferUpdate { is_stopped: true, may_attempt: false, ..signed });
+fn an_ignored_waiver_frees_the_key_unless_the_round_can_be_reported_as_unpaid() {
+    for (progress, may_cancel, is_freed) in [
+        (Progress::Pending, false, true),
+        (Progress::Used, false, true),
+        (Progress::Pending, true, false),
+        (key_used(), false, false),
+    ] {
+        let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
         let job = state.jobs(NOW_MS).pop().expect("a job");
-        assert_eq!(state.set_progress(job, key_used()).expect("a report").outcome, "unpaid");
+        assert_eq!(state.set_progress(job.clone(), progress), None);
+        let round = state.round_mut(job.id, 0).expect("a round");
+        round.on_commitments(0, &Ok(false), may_cancel);
+
+        assert_eq!(state.unsigned_rounds().len(), usize::from(is_freed));
+        assert_eq!(state.set_progress(job, key_used()).is_none(), is_freed);
     }
 }
 
