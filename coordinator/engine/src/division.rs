@@ -147,9 +147,8 @@ impl<'a> QuotaPlanner<'a> {
             let start = window_start(self.case.now_ms, meter.window());
             Rc::new(self.case.books.booked(meter, version, start))
         });
-        let queued = self.queue.map(|(queue, own)| queue.total(meter, Some(own)));
         CounterState {
-            queued: queued.unwrap_or(Amount::ZERO),
+            queued: self.queue.map(|(queue, own)| queue.total(meter, Some(own))),
             meter,
             nodes: self.nodes,
             case: self.case,

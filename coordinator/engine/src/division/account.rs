@@ -109,8 +109,9 @@ pub(super) struct CounterState<'a> {
     pub(super) reservations: Rc<Booked>,
     /// The version of the request. Other requests of that version do not count against it.
     pub(super) version: Option<[u8; 32]>,
-    /// The budget charges of other ready transfers, which have no reservations yet.
-    pub(super) queued: Amount,
+    /// The budget charges of other ready transfers, which have no reservations yet. `None` if
+    /// the request precedes them.
+    pub(super) queued: Option<Amount>,
 }
 
 impl CounterState<'_> {
@@ -144,13 +145,15 @@ impl CounterState<'_> {
         let least = holders.filter(has_quota).map(reserved_by).min().unwrap_or_default();
 
         // A request that waits for a faulty holder takes no quota, so it must not block others.
+        // It keeps its place in a budget, though, as a ready transfer does.
+        let follows_queue = self.meter.is_budget() && self.queued.is_some();
         let spent = self.spent(since_ms);
         let node_numbers = self.reservations.steps.keys().filter(|node| **node != EVERYBODY);
         let reserved_by_nodes = node_numbers
             .map(|node| self.reservations.since(*node, since_ms))
             .fold(QuotaShare::ZERO, QuotaShare::saturating_add);
         let mut uncounted = refund(EVERYBODY);
-        if reserved_by_nodes < spent {
+        if reserved_by_nodes < spent && !follows_queue {
             uncounted = uncounted.max(self.case.books.unreserved(self.meter, since_ms));
         }
 
@@ -160,7 +163,7 @@ impl CounterState<'_> {
             reported: least.times(divisor.holders),
             reserved: reserving.map(|node| (node, reserved_by(node))).collect(),
             spent: spent.saturating_sub(uncounted),
-            queued: self.queued,
+            queued: self.queued.unwrap_or(Amount::ZERO),
         }
     }
 

@@ -97,6 +97,26 @@ async fn ready_transfers_count_against_a_budget_and_the_oldest_gets_what_is_free
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attempt_that_waits_for_a_holder_keeps_its_place_in_a_budget() {
+    let (cluster, running) = start("");
+    let text = with_budget(&cluster, &["count = 1\nwindow = \"24h\"\n", ABOVE]);
+    let policy = cluster.install(&running, text, 1).await;
+    let scripts = [Script::Keeps, Script::Keeps, Script::Refuses(FailureCode::Unavailable)];
+    let _nodes = connect_all(&cluster, &running, scripts).await;
+    let client = Client::new(&cluster, &running, policy).await;
+
+    // It needs every holder, so no node reserves anything for it.
+    let first = client.send(client.intent(0, 1_000)).await.expect("accepted");
+    let deadline = Deadline::start();
+    while client.attempt(&first, 0).await.expect("answers").failure.is_none() {
+        deadline.pause("the attempt's first try has not ended").await;
+    }
+
+    let second = client.send(client.intent(1, 1_000)).await.expect("accepted");
+    assert_eq!((client.used().await.as_str(), missing_groups(&second)), ("1", 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_coordinator_counts_the_same_transfers() {
     let (cluster, running) = start("");
     let text = with_budget(&cluster, &[THREE_PAYMENTS, ABOVE]);
