@@ -31,7 +31,7 @@ use crate::{
 pub(crate) const TOP_UP: &str = "[top_up]\ninitiator = \"gas\"\nkey = \"gas.key\"\n";
 
 /// On a busy machine, a debug build needs longer than the default timeouts for many signatures.
-const PATIENT_COORDINATOR: &str = "[signing]\nanswer_timeout = \"60s\"\nlate_after = \"60s\"\n\
+pub(crate) const PATIENT_COORDINATOR: &str = "[signing]\nanswer_timeout = \"60s\"\nlate_after = \"60s\"\n\
     [links]\nheartbeat_timeout = \"2m\"\n";
 
 /// A running cluster with the files of a relayer and a watcher. Dropping it kills all processes.

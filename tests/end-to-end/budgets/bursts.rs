@@ -9,7 +9,10 @@ use quorate_testkit::{size::quick_or_full, skip, wait::Deadline};
 use tokio::task::JoinSet;
 
 use super::budget;
-use crate::world::{QUORATE, WAIT_TIMEOUT, shrink_pools, stopped_cluster};
+use crate::{
+    chain_services::PATIENT_COORDINATOR,
+    world::{ClusterBuilder, QUORATE, WAIT_TIMEOUT, shrink_pools},
+};
 
 /// Returns the number of transfers that fit the budget.
 pub(crate) fn fitting() -> u8 {
@@ -18,7 +21,7 @@ pub(crate) fn fitting() -> u8 {
 
 /// Submits all transfers at once, and waits until those that fit are sent. Checks that the others
 /// wait for approval, and that none has lost a round. Returns those that were sent, and those that
-/// wait.
+/// wait. The coordinator must be patient, because a payment without a slow node reduces the budget.
 pub(crate) async fn send_all(
     client: &Client,
     key: &SigningKey,
@@ -67,7 +70,7 @@ async fn concurrent_ethereum_transfers_fill_a_budget_and_the_rest_wait_for_appro
     let Some(anvil) = find_anvil() else {
         return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
     };
-    let (cluster, _dir) = stopped_cluster();
+    let (cluster, _dir) = ClusterBuilder::new().coordinator(PATIENT_COORDINATOR).stopped();
     shrink_pools(&cluster);
     let prices = "\n[prices]\nETH = \"6,000 USD\"\nUSDC = \"1 USD\"\n";
     let edit = |text: String| text + &budget(&format!("{}00 USD", fitting()), "24h") + prices;

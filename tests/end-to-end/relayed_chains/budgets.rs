@@ -7,13 +7,14 @@ use serde_json::json;
 use super::{Backend, bitcoin, server::Server, transfer};
 use crate::{
     budgets::{budget, bursts},
-    world::start_cluster,
+    chain_services::PATIENT_COORDINATOR,
+    world::ClusterBuilder,
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_bitcoin_transfers_fill_a_budget_in_batches_and_the_rest_wait_for_approval() {
     let Some(node) = Server::bitcoin().await else { return };
-    let (cluster, _dir) = start_cluster().await;
+    let (cluster, _dir) = ClusterBuilder::new().coordinator(PATIENT_COORDINATOR).start().await;
     let [_, wallet] = bitcoin::wallets();
     let policy =
         wallet.policy(&cluster).await + &budget(&format!("{} BTC", bursts::fitting()), "24h");
