@@ -170,6 +170,23 @@ fn a_round_whose_key_is_used_stays_open_while_it_may_get_commitments() {
 }
 
 #[test]
+fn a_round_whose_transaction_expires_before_its_refusal_is_waived() {
+    let at = Inclusion { hash: String::new(), block: 1, fee: Amount::ZERO };
+    let expired = Progress::Unpaid(Problem::Expired, at);
+    let mut state = with_attempt(AttemptState::Signing);
+    let job = state.jobs(NOW_MS).pop().expect("a job");
+    assert_eq!(state.set_progress(job.clone(), expired.clone()), None);
+    assert!(!state.can_end_unsigned(&job));
+
+    state.set_state(job.attempts[0].id, AttemptState::Refused { is_conflict: false });
+    assert_eq!(state.set_progress(job.clone(), expired), None);
+    assert!(state.can_end_unsigned(&job));
+
+    state.round_mut(job.id, 0).expect("a round").on_commitments(0, &Ok(true), false);
+    assert_eq!(state.unsigned_rounds(), [report::unsigned_round(job.id, 0)]);
+}
+
+#[test]
 fn an_ignored_waiver_frees_the_key_unless_the_round_can_be_reported_as_unpaid() {
     for (progress, may_cancel, is_freed) in [
         (Progress::Pending, false, true),
