@@ -7,7 +7,7 @@ use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{identity::IdentityKey, keys::KeyShare};
 use quorate_policy::{
     intent::{Intent, SignedIntent},
-    payload::RoundEnd,
+    payload::{MAX_ROUNDS, RoundEnd},
     transfers::closing::ClosingCommitment,
 };
 use quorate_proto::{
@@ -25,7 +25,7 @@ use quorate_tls::identity::Role;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{Client, code, event_names, policy};
+use super::{Client, code, event_names, outcome, policy, report};
 use crate::service::{
     cluster::{Cluster, Running, start},
     node::{answer_query, hello, receipt, refuse, wait_connected},
@@ -161,6 +161,27 @@ async fn one_node_neither_delays_nor_ends_a_transfer_and_an_unsigned_round_is_wa
         running.stop().await;
         assert_eq!(event_names(&cluster, &transfer), ["payment-void"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_last_round_without_a_stored_attempt_stays_approved_until_it_is_cancelled() {
+    let (cluster, running) = start("");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    connect_honest(&cluster, &running).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let mut transfer = client.send(client.intent(1, 1_000)).await.expect("accepted");
+    for _ in 1..MAX_ROUNDS {
+        transfer = client.waive(&transfer).await.expect("nothing was signed");
+    }
+    assert_eq!(transfer.round + 1, u32::from(MAX_ROUNDS));
+
+    let unpaid = report("relayer", vec![outcome(&transfer, "unpaid")], Vec::new());
+    let accepted = client.transfers().report_chain_state(unpaid).await.expect("answers");
+    assert_eq!(accepted.into_inner().ignored.len(), 1);
+    assert_eq!(client.get(&transfer).await.state, "approved");
+
+    assert_eq!(client.cancel(&transfer).await.expect("closes"), RequestState::Cancelled);
+    client.until(&transfer, "void", "nodes").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
