@@ -14,6 +14,8 @@ use crate::service::{
 
 pub(super) const THREE_PAYMENTS: &str = "count = 3\nwindow = \"24h\"\n";
 pub(super) const ABOVE: &str = "above = { require = [{ group = \"treasury\", min = 1 }] }\n";
+/// The submission of an attempt that is not signed takes this long.
+const SHORT_WAIT: &str = "[limits]\nsubmit_wait = \"1s\"\n";
 const DAY_MS: u64 = 86_400_000;
 
 pub(super) fn with_budget(cluster: &Cluster, keys: &[&str]) -> String {
@@ -30,6 +32,13 @@ impl Client<'_> {
 
     async fn used(&self) -> String {
         self.budgets(&Bytes::new()).await.remove(0).used
+    }
+
+    async fn until_first_try_fails(&self, transfer: &v1::TransferStatus) {
+        let deadline = Deadline::start();
+        while self.attempt(transfer, 0).await.expect("answers").failure.is_none() {
+            deadline.pause("the attempt's first try has not ended").await;
+        }
     }
 
     /// Sends small transfers, each later than the one before.
@@ -98,7 +107,7 @@ async fn ready_transfers_count_against_a_budget_and_the_oldest_gets_what_is_free
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_attempt_that_waits_for_a_holder_keeps_its_place_in_a_budget() {
-    let (cluster, running) = start("");
+    let (cluster, running) = start(SHORT_WAIT);
     let text = with_budget(&cluster, &["count = 1\nwindow = \"24h\"\n", ABOVE]);
     let policy = cluster.install(&running, text, 1).await;
     let scripts = [Script::Keeps, Script::Keeps, Script::Refuses(FailureCode::Unavailable)];
@@ -107,13 +116,35 @@ async fn an_attempt_that_waits_for_a_holder_keeps_its_place_in_a_budget() {
 
     // It needs every holder, so no node reserves anything for it.
     let first = client.send(client.intent(0, 1_000)).await.expect("accepted");
-    let deadline = Deadline::start();
-    while client.attempt(&first, 0).await.expect("answers").failure.is_none() {
-        deadline.pause("the attempt's first try has not ended").await;
-    }
+    client.until_first_try_fails(&first).await;
 
     let second = client.send(client.intent(1, 1_000)).await.expect("accepted");
     assert_eq!((client.used().await.as_str(), missing_groups(&second)), ("1", 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_attempt_counts_once_after_a_restart_and_after_its_signature() {
+    let (cluster, running) = start(SHORT_WAIT);
+    let text = with_budget(&cluster, &["count = 1\nwindow = \"24h\"\n", ABOVE]);
+    let policy = cluster.install(&running, text, 1).await;
+    let scripts = [Script::Keeps, Script::Keeps, Script::Refuses(FailureCode::Unavailable)];
+    let nodes = connect_all(&cluster, &running, scripts).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let first = client.send(client.intent(0, 1_000)).await.expect("accepted");
+    client.until_first_try_fails(&first).await;
+
+    drop(nodes);
+    running.stop().await;
+    let running = start_again(&cluster);
+    let nodes = connect_all(&cluster, &running, scripts).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    client.until_first_try_fails(&first).await;
+    let second = client.send(client.intent(1, 1_000)).await.expect("accepted");
+    assert_eq!((client.used().await.as_str(), missing_groups(&second)), ("1", 1));
+
+    nodes[2].play(Script::Keeps);
+    client.until(&first, "signed", "coordinator").await;
+    assert_eq!(client.used().await, "1");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
