@@ -145,7 +145,7 @@ impl CounterState<'_> {
         let least = holders.filter(has_quota).map(reserved_by).min().unwrap_or_default();
 
         // A request that waits for a faulty holder takes no quota, so it must not block others.
-        // It keeps its place in a budget, though, as a ready transfer does.
+        // An attempt keeps its transfer's place in a budget, though, while that is approved.
         let follows_queue = self.meter.is_budget() && self.queued.is_some();
         let spent = self.spent(since_ms);
         let node_numbers = self.reservations.steps.keys().filter(|node| **node != EVERYBODY);
@@ -153,8 +153,9 @@ impl CounterState<'_> {
             .map(|node| self.reservations.since(*node, since_ms))
             .fold(QuotaShare::ZERO, QuotaShare::saturating_add);
         let mut uncounted = refund(EVERYBODY);
-        if reserved_by_nodes < spent && !follows_queue {
-            uncounted = uncounted.max(self.case.books.unreserved(self.meter, since_ms));
+        if reserved_by_nodes < spent {
+            let unreserved = self.case.books.unreserved(self.meter, since_ms, follows_queue);
+            uncounted = uncounted.max(unreserved);
         }
 
         let reserving = nodes.reserving(now_ms).filter(has_quota);

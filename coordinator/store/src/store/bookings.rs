@@ -98,8 +98,13 @@ pub trait Books {
     }
 
     /// Returns the total on a counter since a time of the unsigned requests for which no node has
-    /// reserved anything.
-    fn unreserved(&self, _meter: &LimitCounter, _since_ms: u64) -> QuotaShare {
+    /// reserved anything. With `omits_approved`, attempts of approved transfers are left out.
+    fn unreserved(
+        &self,
+        _meter: &LimitCounter,
+        _since_ms: u64,
+        _omits_approved: bool,
+    ) -> QuotaShare {
         QuotaShare::ZERO
     }
 

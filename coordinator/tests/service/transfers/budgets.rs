@@ -148,6 +148,29 @@ async fn a_waiting_attempt_counts_once_after_a_restart_and_after_its_signature()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_attempt_without_reservations_loses_its_place_in_a_budget() {
+    let (cluster, running) = start("");
+    let text = with_budget(&cluster, &["max = \"0.00179 SOL\"\nwindow = \"24h\"\n"]);
+    let policy = cluster.install(&running, text, 1).await;
+    let scripts = [Script::Keeps, Script::Keeps, Script::Refuses(FailureCode::Unavailable)];
+    let _nodes = connect_all(&cluster, &running, scripts).await;
+    let client = Client::new(&cluster, &running, policy).await;
+
+    // With its marker it takes more than half of the budget, so it needs every holder.
+    let first = client.send(client.intent(0, 9_000)).await.expect("accepted");
+    client.until_first_try_fails(&first).await;
+    drop(client.cancel(&first).await);
+    let deadline = Deadline::start();
+    while client.get(&first).await.attempts[0].state() != RequestState::Failed {
+        deadline.pause("the attempt has not failed").await;
+    }
+
+    // Two holders have quota for this one.
+    let second = client.send(client.intent(1, 1)).await.expect("accepted");
+    assert_eq!(second.state, "approved", "{}", second.detail);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_coordinator_counts_the_same_transfers() {
     let (cluster, running) = start("");
     let text = with_budget(&cluster, &[THREE_PAYMENTS, ABOVE]);

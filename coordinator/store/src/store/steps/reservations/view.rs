@@ -107,24 +107,29 @@ impl View<'_> {
     }
 
     /// Adds up the other requests that are live or await a refund, and that have rows only for
-    /// [`EVERYBODY`].
+    /// [`EVERYBODY`]. The versions of a payment count once, as in the totals.
     fn read_unreserved(
         &self,
         counter: &LimitCounter,
         since_ms: u64,
+        omits_approved: bool,
     ) -> Result<QuotaShare, StoreError> {
         let rows = self.reads.rows(BoundQuery::new(
-            "SELECT node, at_ms, until_ms, part FROM booked WHERE request IN \
+            "SELECT node, at_ms, until_ms, part, version FROM booked WHERE request IN \
              (SELECT id FROM request WHERE state IN ('announced', 'approved', 'reserved', 'signing') UNION SELECT request FROM owed) \
              AND request <> ? AND meter = ? AND at_ms >= ? \
-             AND NOT EXISTS (SELECT 1 FROM booked AS share WHERE share.request = booked.request AND share.node <> ?)",
-            params![self.own.as_bytes(), counter.digest(), to_sql(since_ms)?, EVERYBODY],
+             AND NOT EXISTS (SELECT 1 FROM booked AS share WHERE share.request = booked.request AND share.node <> ?) \
+             AND NOT (? = 1 AND EXISTS (SELECT 1 FROM booked AS attempt JOIN transfer_link ON linked = attempt.request \
+                 JOIN transfer ON transfer.id = transfer_link.transfer WHERE attempt.version = booked.version AND transfer.state = 'approved'))",
+            params![self.own.as_bytes(), counter.digest(), to_sql(since_ms)?, EVERYBODY, omits_approved],
         ))?;
-        let mut total = QuotaShare::ZERO;
+        let mut payments = BTreeMap::<[u8; 32], QuotaShare>::new();
         for mut row in rows {
-            total = total.saturating_add(Entry::read(&mut row)?.1.share);
+            let share = Entry::read(&mut row)?.1.share;
+            let largest = payments.entry(row.take(4)?).or_insert(share);
+            *largest = share.max(*largest);
         }
-        Ok(total)
+        Ok(payments.into_values().fold(QuotaShare::ZERO, QuotaShare::saturating_add))
     }
 }
 
@@ -152,8 +157,13 @@ impl Books for View<'_> {
         self.or_on_error(self.read_refundable(counter, since_ms), BTreeMap::new())
     }
 
-    fn unreserved(&self, counter: &LimitCounter, since_ms: u64) -> QuotaShare {
-        self.or_on_error(self.read_unreserved(counter, since_ms), QuotaShare::ZERO)
+    fn unreserved(
+        &self,
+        counter: &LimitCounter,
+        since_ms: u64,
+        omits_approved: bool,
+    ) -> QuotaShare {
+        self.or_on_error(self.read_unreserved(counter, since_ms, omits_approved), QuotaShare::ZERO)
     }
 
     fn is_rehearsal(&self) -> bool {
