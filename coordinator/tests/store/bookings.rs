@@ -420,6 +420,25 @@ async fn the_ledger_counts_the_largest_version_of_each_payment() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unreserved_requests_count_the_largest_version_of_each_payment() {
+    let lite = SqliteBackend::new();
+    for store in stores(&lite) {
+        for (number, (asked, version)) in (0..).zip([(5, 1), (7, 1), (100, 2)]) {
+            let plan = Plan { version: Some([version; 32]), ..plan(asked, &[]) };
+            submit(&store, number, approve_as(plan, vec![]), Reach::Sign).await;
+        }
+        submit(&store, 3, approve_as(plan(20, &[(1, 10), (2, 10)]), vec![]), Reach::Sign).await;
+
+        // None of them is a transfer's attempt.
+        for omits_approved in [false, true] {
+            let total =
+                read(&store, move |case| case.books.unreserved(&counter(), 0, omits_approved));
+            assert_eq!(total.await, units(107));
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conflicting_requests_are_found_in_every_state_and_after_their_expiry() {
     let lite = SqliteBackend::new();
     for store in stores(&lite) {

@@ -149,7 +149,7 @@ async fn a_waiting_attempt_counts_once_after_a_restart_and_after_its_signature()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_attempt_without_reservations_loses_its_place_in_a_budget() {
-    let (cluster, running) = start("");
+    let (cluster, running) = start(SHORT_WAIT);
     let text = with_budget(&cluster, &["max = \"0.00179 SOL\"\nwindow = \"24h\"\n"]);
     let policy = cluster.install(&running, text, 1).await;
     let scripts = [Script::Keeps, Script::Keeps, Script::Refuses(FailureCode::Unavailable)];
