@@ -420,20 +420,28 @@ async fn the_ledger_counts_the_largest_version_of_each_payment() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unreserved_requests_count_the_largest_version_of_each_payment() {
+async fn unreserved_payments_count_once_and_not_beside_a_version_that_counts() {
     let lite = SqliteBackend::new();
     for store in stores(&lite) {
-        for (number, (asked, version)) in (0..).zip([(5, 1), (7, 1), (100, 2)]) {
+        let requests = [(5, 1), (7, 1), (100, 2), (30, 3), (31, 3), (2000, 4)];
+        for (number, (asked, version)) in (0..).zip(requests) {
             let plan = Plan { version: Some([version; 32]), ..plan(asked, &[]) };
             submit(&store, number, approve_as(plan, vec![]), Reach::Sign).await;
         }
-        submit(&store, 3, approve_as(plan(20, &[(1, 10), (2, 10)]), vec![]), Reach::Sign).await;
+        // A node has reserved another version of the fourth payment.
+        submit(&store, 6, approve_version(1999, [4; 32]), Reach::Sign).await;
+        // The first payment has failed altogether, and the third is being repeated.
+        for number in [0, 1, 3] {
+            let failed = Move::failed(v1::Failure::default(), NOW);
+            store.advance(id(number), failed).await.expect("stored");
+        }
 
-        // None of them is a transfer's attempt.
-        for omits_approved in [false, true] {
+        for (own, includes_live, expected) in
+            [(None, true, 138), (Some([2; 32]), true, 38), (None, false, 7)]
+        {
             let total =
-                read(&store, move |case| case.books.unreserved(&counter(), 0, omits_approved));
-            assert_eq!(total.await, units(107));
+                read(&store, move |case| case.books.unreserved(&counter(), own, 0, includes_live));
+            assert_eq!(total.await, units(expected), "{own:?} {includes_live}");
         }
     }
 }

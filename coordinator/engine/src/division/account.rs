@@ -145,7 +145,7 @@ impl CounterState<'_> {
         let least = holders.filter(has_quota).map(reserved_by).min().unwrap_or_default();
 
         // A request that waits for a faulty holder takes no quota, so it must not block others.
-        // An attempt keeps its transfer's place in a budget, though, while that is approved.
+        // Until it fails, though, it keeps its place in a budget, as a ready transfer does.
         let follows_queue = self.meter.is_budget() && self.queued.is_some();
         let spent = self.spent(since_ms);
         let node_numbers = self.reservations.steps.keys().filter(|node| **node != EVERYBODY);
@@ -154,7 +154,8 @@ impl CounterState<'_> {
             .fold(QuotaShare::ZERO, QuotaShare::saturating_add);
         let mut uncounted = refund(EVERYBODY);
         if reserved_by_nodes < spent {
-            let unreserved = self.case.books.unreserved(self.meter, since_ms, follows_queue);
+            let unreserved =
+                self.case.books.unreserved(self.meter, self.version, since_ms, !follows_queue);
             uncounted = uncounted.max(unreserved);
         }
 

@@ -97,13 +97,14 @@ pub trait Books {
         BTreeMap::new()
     }
 
-    /// Returns the total on a counter since a time of the unsigned requests for which no node has
-    /// reserved anything. With `omits_approved`, attempts of approved transfers are left out.
+    /// Returns the total on a counter since a time of the unsigned payments for which no node has
+    /// reserved anything, except `version`. Without `includes_live`, only failed ones count.
     fn unreserved(
         &self,
         _meter: &LimitCounter,
+        _version: Option<[u8; 32]>,
         _since_ms: u64,
-        _omits_approved: bool,
+        _includes_live: bool,
     ) -> QuotaShare {
         QuotaShare::ZERO
     }

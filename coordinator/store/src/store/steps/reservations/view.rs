@@ -106,22 +106,25 @@ impl View<'_> {
         Ok(totals)
     }
 
-    /// Adds up the other requests that are live or await a refund, and that have rows only for
-    /// [`EVERYBODY`]. The versions of a payment count once, as in the totals.
+    /// Adds up the other payments whose requests all await a refund, or with `includes_live` are
+    /// live, and have rows only for [`EVERYBODY`]. Each counts once, as in the totals.
     fn read_unreserved(
         &self,
         counter: &LimitCounter,
+        version: Option<[u8; 32]>,
         since_ms: u64,
-        omits_approved: bool,
+        includes_live: bool,
     ) -> Result<QuotaShare, StoreError> {
+        let own = self.own.as_bytes();
+        let version = version.unwrap_or(*own);
         let rows = self.reads.rows(BoundQuery::new(
-            "SELECT node, at_ms, until_ms, part, version FROM booked WHERE request IN \
-             (SELECT id FROM request WHERE state IN ('announced', 'approved', 'reserved', 'signing') UNION SELECT request FROM owed) \
-             AND request <> ? AND meter = ? AND at_ms >= ? \
-             AND NOT EXISTS (SELECT 1 FROM booked AS share WHERE share.request = booked.request AND share.node <> ?) \
-             AND NOT (? = 1 AND EXISTS (SELECT 1 FROM booked AS attempt JOIN transfer_link ON linked = attempt.request \
-                 JOIN transfer ON transfer.id = transfer_link.transfer WHERE attempt.version = booked.version AND transfer.state = 'approved'))",
-            params![self.own.as_bytes(), counter.digest(), to_sql(since_ms)?, EVERYBODY, omits_approved],
+            "WITH unsigned_request AS (SELECT request FROM owed UNION \
+                 SELECT id FROM request WHERE ? = 1 AND state IN ('announced', 'approved', 'reserved', 'signing')) \
+             SELECT node, at_ms, until_ms, part, version FROM booked WHERE request IN (SELECT request FROM unsigned_request) \
+             AND request <> ? AND version <> ? AND meter = ? AND at_ms >= ? \
+             AND NOT EXISTS (SELECT 1 FROM booked AS other WHERE other.version = booked.version AND other.meter = booked.meter \
+                 AND (other.node <> ? OR other.request NOT IN (SELECT request FROM unsigned_request)))",
+            params![includes_live, own, version, counter.digest(), to_sql(since_ms)?, EVERYBODY],
         ))?;
         let mut payments = BTreeMap::<[u8; 32], QuotaShare>::new();
         for mut row in rows {
@@ -160,10 +163,12 @@ impl Books for View<'_> {
     fn unreserved(
         &self,
         counter: &LimitCounter,
+        version: Option<[u8; 32]>,
         since_ms: u64,
-        omits_approved: bool,
+        includes_live: bool,
     ) -> QuotaShare {
-        self.or_on_error(self.read_unreserved(counter, since_ms, omits_approved), QuotaShare::ZERO)
+        let total = self.read_unreserved(counter, version, since_ms, includes_live);
+        self.or_on_error(total, QuotaShare::ZERO)
     }
 
     fn is_rehearsal(&self) -> bool {
