@@ -99,6 +99,7 @@ pub trait Books {
 
     /// Returns the total on a counter since a time of the unsigned payments for which no node has
     /// reserved anything, except `version`. Without `includes_live`, only failed ones count.
+    #[doc(hidden)]
     fn unreserved(
         &self,
         _meter: &LimitCounter,
