@@ -14,7 +14,7 @@ from typing import Self
 import machine
 from proxy import HOST, DelayingProxy
 
-RELEASE = "a2c778e9"
+RELEASE = "85139b1b"
 INDICES = (1, 2, 3)
 ROUND_TRIP_MS = 50
 # Key operations are not measured, so they get time enough for a busy machine.

@@ -105,6 +105,8 @@ def write_stores(folder: Path, program: Path) -> None:
     with Committee(folder, [program] * 3, time_scale=PATIENT_SCALE) as committee:
         for key, purpose in keys.items():
             committee.members[1].call(f"generate {key} {purpose}")
+        committee.members[1].call("import")
+        keys["imported"] = "ecdsa"
         sign_everywhere(committee)
 
     shutil.rmtree(folder / "member-3")

@@ -7,7 +7,7 @@
 #
 # Takes minutes; honours CARGO_HOME and CARGO_TARGET_DIR.
 set -euo pipefail
-released=${2:-a2c778e9}
+released=${2:-85139b1b}
 mkdir -p "${1:?name a folder for the program}"
 folder=$(realpath "$1")
 cd "$(dirname "$0")/../.."

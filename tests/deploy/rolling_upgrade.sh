@@ -10,7 +10,6 @@
 # one released transaction, and nothing has failed.
 #
 # The old build also records an address book and two ended freezes. Every upgrade must leave them and the policy as they were.
-# The governors then upgrade the policy's schema.
 #
 # With --offline-node, the old and the new coordinator each start while node 3 is offline, and so do not know its version. The node
 # returns once the others have signed for every payer.
@@ -210,8 +209,6 @@ try_payment() {
 mkdir asked
 touch paid lost
 "$old" cluster init --dir custody --nodes 3 --threshold 2 --listen "127.0.0.1:$((20000 + RANDOM % 20000))" >/dev/null
-# The changelog's upgrade step: the backend needs a certificate under its own name.
-"$new" cert rotate client --dir custody >/dev/null
 for service in "${services[@]}"; do start "$old" "$service"; done
 patiently 60 connected 3
 "$old" key create sol >/dev/null
@@ -263,8 +260,6 @@ id = "to-exchanges"
 effect = "allow"
 match = { wallet = "sol", kind = ["transfer"], to = { list = "exchanges" }, initiator = ["backend"] }
 END
-# Only under this schema does the old coordinator then ask for version 1 of the summaries.
-if $has_offline_node; then sed -i 's/^schema = 3$/schema = 1/' custody/policy.toml; fi
 sed -i '/^unfreeze = /s/delay = "[^"]*"/delay = "0s"/' custody/policy.toml
 for person in alice bob; do as "$old" $person policy sign custody/policy.toml --yes --out $person.statement; done
 "$old" policy activate custody/policy.toml --statement alice.statement --statement bob.statement >/dev/null
@@ -314,8 +309,6 @@ while read -r name; do
   fi
 done <paid
 say "$(wc -l <paid) payments, each with one transaction"
-# Only version 1 of the summary names the network by its id.
-if grep -q '"details":\["[^"]*solana:localnet' people.log; then fail "the new CLI has shown an approver version 1 of a summary"; fi
 
 [ "$(try_payment $listed 1)" = 0 ] || fail "a recipient in the address book is no longer paid"
 [ "$(try_payment $removed 2)" = 4 ] || fail "a payment to a removed recipient is not denied"
@@ -328,8 +321,3 @@ done
 [ "$(try_payment $listed 3)" = 0 ] || fail "an ended freeze is in force again"
 patiently 60 has_same_decisions
 say "the policy, the address book and the ended freezes are unchanged"
-
-as "$new" alice policy upgrade --draft upgraded.toml
-for person in alice bob; do as "$new" $person policy sign upgraded.toml --yes --out $person.upgrade; done
-"$new" policy activate upgraded.toml --statement alice.upgrade --statement bob.upgrade >/dev/null
-say "every node accepts the upgraded policy"

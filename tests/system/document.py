@@ -35,9 +35,8 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
     Limits apply to one payment. A rolling limit would refuse everything for minutes after each restore, and so hide a
     forbidden signature.
     """
-    schema = cluster.operator.policy_schema
     lines = [
-        f"schema = {schema}",
+        "schema = 4",
         'policy_id = "treasury"',
         f"version = {policy.version + 1}",
         f'cluster_id = "{cluster.id}"',
@@ -54,7 +53,7 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
         "[ledger]",
         f"nodes = {list(policy.quota_holders)}",
     ]
-    if schema >= 4 and not policy.is_strict:
+    if not policy.is_strict:
         lines += ['acknowledgements = "majority"']
     for name in policy.governors:
         lines += _table("person", id=name, groups=["treasury"])
@@ -74,7 +73,7 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
     if policy.scripted_path:
         lines += _relayer(cluster, cluster.scripted_relayer.name, SCRIPTED)
         lines += _wallet(cluster, replace(SCRIPTED, path=policy.scripted_path), ["transfer", "spl_transfer"])
-        lines += _rules(policy, SCRIPTED) if schema >= 4 else _rules(policy, SCRIPTED, acknowledgements="strict")
+        lines += _rules(policy, SCRIPTED)
         # This rule has no conditions, so only the rules on SOL can make wrapped SOL wait for approvals.
         to = json.dumps([recipient.address for recipient in policy.recipients if recipient.chain is Chain.SOLANA])
         lines += _table("rule", id="tokens", effect="allow")
@@ -107,14 +106,14 @@ def _wallet(cluster: Cluster, wallet: Wallet, kinds: list[str]) -> list[str]:
     return [*lines, f'chain = "{wallet.chain.value}"', f'max_fee = "{wallet.chain.coin // 100}"']
 
 
-def _rules(policy: Policy, wallet: Wallet, **options: str) -> list[str]:
+def _rules(policy: Policy, wallet: Wallet) -> list[str]:
     coin, lines = wallet.chain.coin, []
     limits = [f'{{ scope = "tx", asset = "native", max = "{policy.limit_coins * coin}" }}']
     if wallet is RELAYED and policy.rolling_coins:
         limits += [f'{{ scope = "wallet", window = "24h", asset = "native", max = "{policy.rolling_coins * coin}" }}']
     for source, to in (("policy", '"allowlist"'), ("book", f'{{ list = "{ADDRESS_LIST}" }}')):
         match = f'wallet = "{wallet.name}", kind = "transfer", initiator = "{BACKEND}", to = {to}'
-        lines += _table("rule", id=f"{wallet.name}-{source}", effect="allow", **options)
+        lines += _table("rule", id=f"{wallet.name}-{source}", effect="allow")
         lines += [f"match = {{ {match} }}"]
         lines += [f"limits = [{', '.join(limits)}]"]
         lines += _table("rule", id=f"{wallet.name}-{source}-large", effect="allow")

@@ -46,7 +46,7 @@ RELAYED = Wallet("eth-relayed", Chain.ETHEREUM, "eth", "m/1", is_relayed=True)
 WALLETS = (SOLANA_RAW, ETHEREUM_RAW, RELAYED)
 #: Pays through the JSON-RPC endpoint.
 JSON_RPC = Wallet("eth-rpc", Chain.ETHEREUM, "eth", "m/2")
-#: Pays through the scripted relayer. Below schema 4, its rules are strict.
+#: Pays through the scripted relayer.
 SCRIPTED = Wallet("sol-relayed", Chain.SOLANA, "sol", "m/1", is_relayed=True)
 BUDGETED_RELAYED = Wallet("eth-budgeted", Chain.ETHEREUM, "eth", "m/3", is_relayed=True)
 #: The wallets that share the budget.

@@ -160,11 +160,6 @@ class Party:
             self._service.wait()
             self._service = None
 
-    @property
-    def policy_schema(self) -> int:
-        """The newest schema that this party's binaries read. Those with a successor are the latest release."""
-        return 3 if self._programs.successor else 4
-
     def upgrade(self) -> None:
         """Installs the new binaries, and stops the party's service with SIGTERM."""
         self._history.record("upgrade", party=self.name)

@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { type AddressFormat, type KeyType, Wallet } from "quorate-wallet";
 
-const RELEASES = ["c51f889c", "f1ac19c2", "a2c778e9"];
+const RELEASES = ["c51f889c", "f1ac19c2", "a2c778e9", "85139b1b"];
 /** Reading a store makes no request. */
 const UNUSED_URL = "https://wallets.invalid";
 

@@ -15,8 +15,12 @@ mod compat {
     use sha2::{Digest as _, Sha256};
     use tempfile::TempDir;
 
-    const RELEASES: [&str; 2] = ["f1ac19c2", "a2c778e9"];
-    const KEYS: [&str; 3] = ["bip340", "ecdsa", "ed25519"];
+    /// Each release, with the keys that its members share.
+    const RELEASES: [(&str, &[&str]); 3] = [
+        ("f1ac19c2", &["bip340", "ecdsa", "ed25519"]),
+        ("a2c778e9", &["bip340", "ecdsa", "ed25519"]),
+        ("85139b1b", &["bip340", "ecdsa", "ed25519", "imported"]),
+    ];
     /// An ECDSA key that was left out when member 3 was replaced.
     const FORGOTTEN: &str = "forgotten";
     const MESSAGE: &[u8] = b"pay 60";
@@ -91,15 +95,15 @@ mod compat {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn the_archived_members_sign_refresh_and_finish_a_replacement() {
-        for release in RELEASES {
-            check_members(unpack(release).path()).await;
+        for (release, keys) in RELEASES {
+            check_members(unpack(release).path(), keys).await;
         }
     }
 
-    async fn check_members(folder: &Path) {
+    async fn check_members(folder: &Path, keys: &[&str]) {
         for pair in [[1, 2], [2, 3], [3, 1]] {
             let members = start(folder, pair).await;
-            for name in KEYS {
+            for name in keys {
                 assert_eq!(members[0].key(name).unwrap(), archived_key(folder, name));
                 sign(&members[0], folder, name).await;
             }
@@ -124,15 +128,26 @@ mod compat {
     }
 
     #[test]
+    fn the_imported_key_has_the_children_of_its_bip_32_test_vector() {
+        let key = archived_key(unpack("85139b1b").path(), "imported");
+        let xpub = "xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2gZ29ESFjqJoCu1Rupje8YtGqsefD265TMg7usUDFdp6W1EGMcet8";
+        let xpub: bitcoin::bip32::Xpub = xpub.parse().unwrap();
+        let context = bitcoin::secp256k1::Secp256k1::verification_only();
+        let child = xpub.ckd_pub(&context, 7.into()).unwrap();
+        let derived = key.derive(&"m/7".parse().unwrap()).unwrap();
+        assert_eq!(derived.public_key, child.public_key.serialize());
+    }
+
+    #[test]
     fn the_archived_backups_verify_and_rebuild_their_keys() {
-        for release in RELEASES {
-            check_backups(unpack(release).path());
+        for (release, keys) in RELEASES {
+            check_backups(unpack(release).path(), keys);
         }
     }
 
-    fn check_backups(folder: &Path) {
+    fn check_backups(folder: &Path, keys: &[&str]) {
         let recovery = RecoveryKey::read(folder.join("recovery.key")).unwrap();
-        for name in KEYS {
+        for name in keys {
             let key = archived_key(folder, name);
             let backups = [1, 2, 3].map(|index| {
                 let bytes = fs::read(folder.join(format!("{name}-{index}.backup"))).unwrap();

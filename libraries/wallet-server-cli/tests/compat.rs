@@ -3,6 +3,7 @@
 
 mod snapshot;
 
+use std::assert_matches;
 use std::fs;
 use std::time::Duration;
 
@@ -42,7 +43,7 @@ struct Release {
     jwks_url: &'static str,
 }
 
-const RELEASES: [Release; 3] = [
+const RELEASES: [Release; 4] = [
     Release {
         commit: "c51f889c",
         webhook_url: "http://127.0.0.1:43087",
@@ -58,7 +59,17 @@ const RELEASES: [Release; 3] = [
         webhook_url: "http://127.0.0.1:36859",
         jwks_url: "http://127.0.0.1:46763/keys",
     },
+    RELEASE_85139B1B,
 ];
+
+const RELEASE_85139B1B: Release = Release {
+    commit: "85139b1b",
+    webhook_url: "http://127.0.0.1:34335",
+    jwks_url: "http://127.0.0.1:40257/keys",
+};
+
+/// The same server, after it has filled a backup folder.
+const WITH_BACKUP_FOLDER: Release = Release { commit: "85139b1b-backups", ..RELEASE_85139B1B };
 
 /// The archive's secrets, and the release's answers.
 #[derive(Deserialize)]
@@ -95,6 +106,11 @@ struct ArchivedServer {
 
 impl ArchivedServer {
     async fn start(release: Release) -> Self {
+        Self::start_after(release, |_| {}).await
+    }
+
+    /// Calls `prepare` before this build's server first runs.
+    async fn start_after(release: Release, prepare: impl FnOnce(&Installation)) -> Self {
         let mut installation = Installation::empty().await;
         archives::unpack(&format!("wallet-server-{}", release.commit), &installation.path("."));
         for entry in fs::read_dir(installation.path("server")).unwrap() {
@@ -114,6 +130,7 @@ impl ArchivedServer {
         claims["exp"] = (Timestamp::now().as_second() + 3600).into();
         let token = signed_token(1, &claims);
 
+        prepare(&installation);
         Self { server: installation.run(), installation, manifest, token }
     }
 
@@ -152,26 +169,42 @@ fn secret(text: &str) -> Zeroizing<[u8; 32]> {
 
 #[tokio::test]
 async fn the_archived_server_keeps_its_keys_account_and_charges() {
-    for release in RELEASES {
-        let archive = ArchivedServer::start(release).await;
-        let ArchivedServer { server, installation, manifest, token } = &archive;
+    for release in RELEASES.into_iter().chain([WITH_BACKUP_FOLDER]) {
+        assert_keys_account_and_charges(&ArchivedServer::start(release).await).await;
+    }
+}
 
-        assert_eq!(installation.succeeds("check"), manifest.keys);
-        assert_eq!(installation.succeeds("verify")["verified"], true);
+#[tokio::test]
+async fn the_archived_backup_folder_restores_the_wallets_with_their_charges() {
+    let archive = ArchivedServer::start_after(WITH_BACKUP_FOLDER, |installation| {
+        for database in ["wallets.db", "vault.db"] {
+            fs::remove_file(installation.path(database)).unwrap();
+        }
+        assert_eq!(installation.succeeds("restore")["wallets"], 2);
+    })
+    .await;
+    assert_keys_account_and_charges(&archive).await;
+    assert_devices_sign(&archive).await;
+}
 
-        let account = get(&format!("{}/v1/account", server.url), token).await.json();
-        let age_ms = Timestamp::now().as_millisecond() - manifest.made_at_ms;
-        for wallet in &manifest.wallets {
-            assert!(account["wallets"].as_array().unwrap().contains(&wallet.name.as_str().into()));
+async fn assert_keys_account_and_charges(archive: &ArchivedServer) {
+    let ArchivedServer { server, installation, manifest, token } = archive;
 
-            let limits = limits(server, &Device::new(&wallet.name, token)).await;
-            let mut limits = limits.as_array().unwrap().iter();
-            let limit = limits.find(|limit| limit["chain"] == wallet.chain).unwrap();
-            if age_ms < WINDOW_MS - MARGIN_MS {
-                assert_eq!(limit["remaining"], wallet.remaining);
-            } else if age_ms > WINDOW_MS + WINDOW_MS / 24 {
-                assert_eq!(limit["remaining"], limit["amount"]);
-            }
+    assert_eq!(installation.succeeds("check"), manifest.keys);
+    assert_eq!(installation.succeeds("verify")["verified"], true);
+
+    let account = get(&format!("{}/v1/account", server.url), token).await.json();
+    let age_ms = Timestamp::now().as_millisecond() - manifest.made_at_ms;
+    for wallet in &manifest.wallets {
+        assert!(account["wallets"].as_array().unwrap().contains(&wallet.name.as_str().into()));
+
+        let limits = limits(server, &Device::new(&wallet.name, token)).await;
+        let mut limits = limits.as_array().unwrap().iter();
+        let limit = limits.find(|limit| limit["chain"] == wallet.chain).unwrap();
+        if age_ms < WINDOW_MS - MARGIN_MS {
+            assert_eq!(limit["remaining"], wallet.remaining);
+        } else if age_ms > WINDOW_MS + WINDOW_MS / 24 {
+            assert_eq!(limit["remaining"], limit["amount"]);
         }
     }
 }
@@ -179,22 +212,25 @@ async fn the_archived_server_keeps_its_keys_account_and_charges() {
 #[tokio::test]
 async fn archived_devices_sign_within_their_limits() {
     for release in RELEASES {
-        let archive = ArchivedServer::start(release).await;
-        let ArchivedServer { server, installation, manifest, token } = &archive;
+        assert_devices_sign(&ArchivedServer::start(release).await).await;
+    }
+}
 
-        for wallet in &manifest.wallets {
-            let path = format!("device/{}/{}/15.snapshot", wallet.key_type, wallet.name);
-            let file = fs::read(installation.path(&path)).unwrap();
-            let records = snapshot::decrypt(&file, &wallet.name, &*secret(&manifest.secret));
-            let device = Device::new(&wallet.name, token);
-            snapshot::copy_records(&records, device.open_store().await).await;
+async fn assert_devices_sign(archive: &ArchivedServer) {
+    let ArchivedServer { server, installation, manifest, token } = archive;
 
-            Box::pin(device.party(server).await.sync_wallet(&wallet.name)).await.unwrap();
-            archive.pay(&device, wallet, 1).await.unwrap();
+    for wallet in &manifest.wallets {
+        let path = format!("device/{}/{}/15.snapshot", wallet.key_type, wallet.name);
+        let file = fs::read(installation.path(&path)).unwrap();
+        let records = snapshot::decrypt(&file, &wallet.name, &*secret(&manifest.secret));
+        let device = Device::new(&wallet.name, token);
+        snapshot::copy_records(&records, device.open_store().await).await;
 
-            let excess = archive.pay(&device, wallet, 101).await;
-            assert!(matches!(decline(excess), Decline::LimitExceeded(_)));
-        }
+        Box::pin(device.party(server).await.sync_wallet(&wallet.name)).await.unwrap();
+        archive.pay(&device, wallet, 1).await.unwrap();
+
+        let excess = archive.pay(&device, wallet, 101).await;
+        assert_matches!(decline(excess), Decline::LimitExceeded(_));
     }
 }
 

@@ -1,6 +1,7 @@
 //! The archived clusters from 69b2c29 on, through the CLI: each opens and signs, and the backups
 //! from a45eb382 on restore. Each archive has a README that lists its contents.
 
+mod founded;
 mod journals;
 mod postgres;
 mod recorded;
@@ -18,8 +19,8 @@ use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 
 use self::releases::{
-    RELEASE_5A494C80, RELEASE_69B2C29, RELEASE_A2C778E9, RELEASE_A45EB382, RELEASE_C51F889C,
-    RELEASE_F1AC19C2, Release,
+    RELEASE_5A494C80, RELEASE_69B2C29, RELEASE_85139B1B, RELEASE_A2C778E9, RELEASE_A45EB382,
+    RELEASE_C51F889C, RELEASE_F1AC19C2, Release,
 };
 use super::unpack::{SERVICES, unpack_cluster};
 use crate::{
@@ -65,6 +66,10 @@ impl ArchivedCluster {
     fn unpack(release: Release) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let root = unpack_cluster(release.archive, dir.path());
+        Self::in_folder(release, root, dir)
+    }
+
+    fn in_folder(release: Release, root: PathBuf, dir: tempfile::TempDir) -> Self {
         let policy_version = release.policy_version + u64::from(release.has_pending_policy);
 
         Self {
@@ -125,12 +130,15 @@ impl ArchivedCluster {
     fn start(&mut self, services: &[&'static str]) {
         for &service in services {
             let role = service.split('-').next().expect("a role");
-            let log = File::create(self.root.join(format!("{service}.log"))).expect("a log");
-            let mut command =
-                self.command(&format!("{role} run --config {service}/{role}.toml --stop-on-eof"));
-            let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn();
-            self.services.insert(service, Service(child.expect("the service starts")));
+            self.spawn(service, &format!("{role} run --config {service}/{role}.toml"));
         }
+    }
+
+    fn spawn(&mut self, service: &'static str, line: &str) {
+        let log = File::create(self.root.join(format!("{service}.log"))).expect("a log");
+        let mut command = self.command(&format!("{line} --stop-on-eof"));
+        let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn();
+        self.services.insert(service, Service(child.expect("the service starts")));
     }
 
     #[track_caller]
@@ -331,12 +339,18 @@ fn the_cluster_of_c51f889c_opens_whole_certifies_its_pending_policy_and_signs() 
 }
 
 #[test]
-#[ignore = "slow: the archive of a2c778e9 has the same contents"]
+#[ignore = "slow: the archive of 85139b1b has the same contents"]
 fn the_cluster_of_f1ac19c2_opens_whole_certifies_its_pending_policy_and_signs() {
     open_whole_with_pending_policy(RELEASE_F1AC19C2, &["o1", "g1"], [113, 49, 49, 45]);
 }
 
 #[test]
+fn the_cluster_of_85139b1b_opens_whole_certifies_its_pending_policy_and_signs() {
+    open_whole_with_pending_policy(RELEASE_85139B1B, &["o1", "g1"], [114, 50, 50, 49]);
+}
+
+#[test]
+#[ignore = "slow: the archive of 85139b1b has the same contents"]
 fn the_cluster_of_a2c778e9_opens_whole_certifies_its_pending_policy_and_signs() {
     open_whole_with_pending_policy(RELEASE_A2C778E9, &["o1", "g1"], [113, 49, 49, 45]);
 }
@@ -437,6 +451,12 @@ fn backups_of_a2c778e9_restore_a_node_among_its_peers() {
 
 #[test]
 #[ignore = "slow: restores a node and refreshes a key"]
+fn backups_of_85139b1b_restore_a_node_among_its_peers() {
+    restore_a_node_among_its_peers(RELEASE_85139B1B);
+}
+
+#[test]
+#[ignore = "slow: restores a node and refreshes a key"]
 fn the_cluster_of_c51f889c_upgrades_with_all_hosts_stopped_and_a_restored_node() {
     let mut cluster = ArchivedCluster::unpack(RELEASE_C51F889C);
     cluster.start_with_restored_node();
@@ -472,6 +492,12 @@ fn backups_of_f1ac19c2_and_a_policy_export_recover_from_total_loss() {
 }
 
 #[test]
+fn backups_of_85139b1b_and_a_policy_export_recover_from_total_loss() {
+    recover_from_total_loss(RELEASE_85139B1B, RECOVERY_PARTS);
+}
+
+#[test]
+#[ignore = "slow: restores every node and refreshes a key"]
 fn backups_of_a2c778e9_and_a_policy_export_recover_from_total_loss() {
     recover_from_total_loss(RELEASE_A2C778E9, RECOVERY_PARTS);
 }

@@ -21,7 +21,8 @@ use crate::{
 pub(super) const SERVICES: [&str; 4] = ["coordinator", "node-1", "node-2", "node-3"];
 
 /// By default the coordinator removes a request from its store after 400 days.
-const LONGEST_RETENTION: &str = "\n[retention]\nrequests = \"36500d\"\nevents = \"36500d\"\n";
+pub(super) const LONGEST_RETENTION: &str =
+    "\n[retention]\nrequests = \"36500d\"\nevents = \"36500d\"\n";
 
 /// Unpacks a release's archive into `dir`, and returns the directory created by `cluster init`.
 pub(super) fn unpack_cluster(release: &str, dir: &Path) -> PathBuf {
@@ -59,16 +60,21 @@ fn renew_certificates(root: &Path) {
     // This build must be able to sign with the CA as it was archived.
     run_ok(root, "cert crl");
 
-    // No subcommand extends the CA's ten years. The default parameters are valid until 4096.
-    let key = fs::read_to_string(root.join("ca/ca.key")).expect("a file");
-    let key = KeyPair::from_pem(&key).expect("the CA's key");
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let certificate = params.self_signed(&key).expect("a certificate");
-    fs::write(root.join("ca/ca.pem"), certificate.pem()).expect("written");
+    extend_ca(root);
 
     // The second command also copies the CA's certificate into the services' directories.
     run_ok(root, "cert rotate all");
     run_ok(root, "cert crl");
+}
+
+/// Replaces the certificate of the CA in `dir`, whose ten years no subcommand extends.
+pub(super) fn extend_ca(dir: &Path) {
+    let key = fs::read_to_string(dir.join("ca/ca.key")).expect("a file");
+    let key = KeyPair::from_pem(&key).expect("the CA's key");
+    // The default parameters are valid until 4096.
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    let certificate = params.self_signed(&key).expect("a certificate");
+    fs::write(dir.join("ca/ca.pem"), certificate.pem()).expect("written");
 }

@@ -10,7 +10,7 @@ from waiting import until
 from world import World
 
 
-def spend(world: World, is_release: bool = False) -> None:
+def spend(world: World) -> None:
     """Sends several payments at once. Each is signed if it fits the budget, and otherwise after its approvals."""
     wallets = [wallet for wallet in BUDGETED if world.signs_transfers or not wallet.is_relayed]
     wallets = [wallet for wallet in wallets if world.decisions.payable(wallet.chain)]
@@ -20,9 +20,6 @@ def spend(world: World, is_release: bool = False) -> None:
         if world.transfers_from:
             # One holder has no quota: `(N - f) / (m - f)`, with `f` one below the threshold.
             world.checker.budget_costs[payment.serial] = Fraction(nodes - threshold + 1, nodes - threshold)
-        elif is_release:
-            # Before 0.2, only the signers reserve a payment.
-            world.checker.budget_costs[payment.serial] = Fraction(nodes, threshold)
         payments.submit(world, payment)
     for payment in sent:
         answer = until(f"{payment} is signed or exceeds the budget", partial(_read_if_decided, world, payment, sent))

@@ -16,7 +16,7 @@ def upgrade(world: World) -> None:
     """Follows docs/guides/upgrades.md under load. No accepted transfer needs a repetition."""
     cluster = world.cluster
     # The new build must count what the release has charged.
-    budgets.spend(world, is_release=True)
+    budgets.spend(world)
     half_approved, (first, second) = world.new_payment(RELAYED, LARGE_COINS), world.quorum()
     payments.submit(world, half_approved)
     transfers.approve(half_approved, str(half_approved.request_id), first)
@@ -34,14 +34,13 @@ def upgrade(world: World) -> None:
             _turn_on_backups(world, host)
             _upgrade_host(world, host, sent)
         _upgrade_host(world, cluster.relayer, sent)
-        cluster.operator.run("wallet", "pins", "--out", "pins.json")
         for party in cluster.parties:
             if not party.is_running:
                 party.upgrade()
 
         transfers.approve(half_approved, str(half_approved.request_id), second)
         load.wait_until_final(world, half_approved)
-        # Open transfers become strict with schema 4, whether or not they have an attempt.
+        # Open transfers become strict with the policy, whether or not they have an attempt.
         policy = world.decisions.policy
         policies.install(world, replace(policy, limit_coins=policy.limit_coins + 1, is_strict=True))
         if left := cluster.operator.retry("cluster", "upgrade-check")["left"]:

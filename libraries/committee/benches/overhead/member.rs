@@ -9,13 +9,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use quorate_committee::{
-    Batch, Committee, Host, Item, Members, PublicKeyPackage, RecoveryKey, Signed, StoreKey,
+    Batch, Committee, ExistingKey, Host, Item, Members, PublicKeyPackage, Purpose, RecoveryKey,
+    Signed, StoreKey,
 };
 use tokio::sync::Mutex;
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{sleep, timeout};
 
 use crate::{Result, item, parse_purpose};
+
+/// The name of the key that the command `import` shares.
+const IMPORTED: &str = "imported";
+/// The master key of BIP 32's first test vector.
+const IMPORTED_XPRV: &str = "xprv9s21ZrQH143K3QTDL4LXw2F7HEK3wJUD2nW2nRk4stbPy6cq3jPPqjiChkVvvNKmPGJxWUtg6LnF5kejMRNNU3TGtRBeJgk33yuGBxrMPHi";
 
 struct Member {
     committee: Committee,
@@ -35,6 +41,10 @@ impl Member {
             ["key", name] => describe(&committee.key(name)?)?,
             ["generate", name, purpose] => {
                 describe(&committee.generate(name, parse_purpose(purpose)?).await?)?
+            }
+            ["import"] => {
+                let key = ExistingKey::from_xprv(Purpose::Ecdsa, IMPORTED_XPRV)?;
+                describe(&committee.import(IMPORTED, &key).await?)?
             }
             ["refresh", name] => describe(&committee.refresh(name).await?)?,
             ["replace", name] => describe(&committee.replace(name).await?)?,
@@ -127,6 +137,8 @@ fn read_line() -> Result<Option<String>> {
 pub(crate) async fn run(folder: &str, time_scale: u8) -> Result {
     let host = Host::open(folder, StoreKey::take(&mut [7; 32])).await?;
     let host = host.with_time_scale(time_scale).with_batches();
+    let imported = ExistingKey::from_xprv(Purpose::Ecdsa, IMPORTED_XPRV)?;
+    let host = host.with_import(IMPORTED, imported.public().clone());
     println!("ok {}", host.card());
 
     let Some(line) = read_line()? else {

@@ -10,9 +10,9 @@ use std::process::Command;
 use std::{env, fs};
 
 use k256::ecdsa::{Signature, VerifyingKey, signature::Verifier};
-use quorate_core::ecdsa::Payload;
 use quorate_core::id::{Epoch, NodeId, PartyIndex, Purpose};
 use quorate_core::io::{FileStore, UnixTransport};
+use quorate_core::party::channel::{Item, Scheme};
 use quorate_core::party::{NodeKeys, Party};
 use quorate_core::roster::Roster;
 
@@ -72,9 +72,9 @@ async fn run_party(dir: &Path, step: &str, index: u16) -> Result<()> {
         "sign" => {
             let signers: Vec<NodeId> = roster.by_index().take(2).map(|(_, node)| node).collect();
             if signers.contains(&party.node_id()) {
-                let (path, payload) = ("m/0/7".parse()?, Payload::Sha256(MESSAGE));
-                let signature = party.sign_ecdsa(KEY, &signers, &path, &payload).await?;
-                let child = party.lineage(KEY).await?.active().derive(&path)?;
+                let item = Item::new(Scheme::EcdsaSha256, "m/0/7".parse()?, MESSAGE);
+                let signature = party.sign_item(KEY, &signers, &item).await?;
+                let child = party.lineage(KEY).await?.active().derive(&item.path)?;
                 let signature = Signature::from_slice(&signature.to_bytes())?;
                 VerifyingKey::from_sec1_bytes(&child.public_key)?.verify(MESSAGE, &signature)?;
                 println!("party {index}: verified signature {signature:x}");

@@ -2,15 +2,12 @@
 
 mod channels;
 mod committee_readme;
-mod core_readme_backup;
-mod core_readme_local;
-mod core_readme_member;
+mod core_readme;
 mod migration;
 mod wallet_client_readme;
 mod wallet_recovery;
 mod wallet_restore;
 mod wallet_review;
-mod wallet_server;
 mod wallet_storage;
 
 use quorate_core::io::{FileStore, UnixTransport};

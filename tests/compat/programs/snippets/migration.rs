@@ -1,4 +1,4 @@
-//! From docs/library/migration.md.
+//! From docs/reference/library.md.
 
 use quorate_core::{identity::IdentityPublic, roster::Roster};
 

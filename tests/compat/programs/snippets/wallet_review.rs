@@ -1,4 +1,4 @@
-//! From docs/reference/wallet-review.md.
+//! From docs/reference/wallet-server.md.
 
 use quorate_core::party::channel::Charge;
 use quorate_wallet_server::{SigningBatch, Storage};

@@ -10,8 +10,8 @@ use quorate_core::party::{NodeKeys, Party, remote::RemoteTransport};
 use quorate_core::{Zeroizing, os_rng, rand_core::Rng as _};
 use quorate_core::{hd::DerivationPath, id::Purpose, identity::IdentityPublic, io::FileStore};
 use quorate_wallet_server::{
-    Backend, Database, HttpClient, ServerConfig, ServerSecret, SigningBatch, Storage, WalletServer,
-    http::HeaderMap,
+    Backend, Database, HttpClient, MasterKey, ServerConfig, ServerSecret, SigningBatch, Storage,
+    WalletServer, http::HeaderMap,
 };
 
 type Result<T, E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
@@ -44,20 +44,29 @@ impl Backend for DemoBackend {
     }
 }
 
+fn random_key() -> Zeroizing<[u8; 32]> {
+    let mut key = Zeroizing::new([0; 32]);
+    os_rng().fill_bytes(&mut *key);
+    key
+}
+
 /// Returns the server's URL and identity key.
 async fn start_server(folder: &Path) -> Result<(String, IdentityPublic)> {
-    // A real backend keeps these bytes in its secret manager, and keeps the 48-hour delay.
-    let mut secret = Zeroizing::new([0; 32]);
-    os_rng().fill_bytes(&mut *secret);
+    // A real backend keeps both keys in its secret manager, and keeps the 48-hour delay.
+    let secret = ServerSecret::from_bytes(random_key());
+    let master_keys = vec![MasterKey::from_bytes(1, random_key())];
     let mut config = ServerConfig::default();
     config.recovery_delay = Duration::ZERO;
 
-    let [database, vault] = ["wallets.db", "vault.db"].map(|it| Database::sqlite(folder.join(it)));
+    // A real backend has this folder on a volume that outlives the machine, and so does not call
+    // `allow_single_disk`.
+    let backups = folder.join("backups");
+    std::fs::create_dir(&backups)?;
+    let database = Database::sqlite(folder.join("wallets.db")).with_backup_folder(backups);
     let database = database.allow_single_disk();
-    let mut master_key = Zeroizing::new([0; 32]);
-    os_rng().fill_bytes(&mut *master_key);
-    let keys = vec![quorate_wallet_server::MasterKey::from_bytes(1, master_key)];
-    let storage = Storage::open_with_master_keys(database, vault, ServerSecret::from_bytes(secret), keys).await?;
+    let vault = Database::sqlite(folder.join("vault.db"));
+    let storage = Storage::open_with_master_keys(database, vault, secret, master_keys).await?;
+
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("http://{}", listener.local_addr()?);
     tokio::spawn(WalletServer::new(storage.clone(), DemoBackend, config).await?.serve(listener));

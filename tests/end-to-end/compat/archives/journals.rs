@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 use super::{
     ArchivedCluster, EXCHANGE, INITIATOR, Service,
     releases::{
-        RELEASE_5A494C80, RELEASE_A2C778E9, RELEASE_A45EB382, RELEASE_C51F889C, RELEASE_F1AC19C2,
-        Release,
+        RELEASE_5A494C80, RELEASE_85139B1B, RELEASE_A2C778E9, RELEASE_A45EB382, RELEASE_C51F889C,
+        RELEASE_F1AC19C2, Release,
     },
 };
 use crate::{
@@ -166,6 +166,18 @@ async fn the_journals_of_a2c778e9_continue_the_books_and_repeat_no_deposit_or_pa
         url: "http://127.0.0.1:25754",
         main: "0xe308Baf9e1B31Ea249d2961b61c410099fa8d278",
         customer: "0x20E10b3d50840dB9C04269880e9BAC017d7AAF90",
+    };
+    continue_journals(&journals, archived_books(&journals)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: starts a cluster and waits for finality"]
+async fn the_journals_of_85139b1b_continue_the_books_and_repeat_no_deposit_or_payment() {
+    let journals = ArchivedJournals {
+        release: RELEASE_85139B1B,
+        url: "http://127.0.0.1:25754",
+        main: "0xAEC8420f0487dCe07499A91Cb8f13B93d8Df7258",
+        customer: "0x246CB40747e373051F65978a4a58220a841C5CA5",
     };
     continue_journals(&journals, archived_books(&journals)).await;
 }

@@ -36,15 +36,23 @@ fn unpack_with_database() -> Option<ArchivedCluster> {
     let url = postgres::database()?;
     let cluster = unpack_with(&format!("postgres = \"{url}\""));
 
+    load_dump(&cluster, &url);
+    Some(cluster)
+}
+
+pub(super) fn load_dump(cluster: &ArchivedCluster, url: &str) {
     let script = cluster.root.join("../load.sql");
     fs::write(&script, "\\set ON_ERROR_STOP on\n\\ir coordinator.sql\n").expect("written");
-    postgres::query(&url, &format!("\\i '{}'", script.display()));
-    Some(cluster)
+    postgres::query(url, &format!("\\i '{}'", script.display()));
+}
+
+pub(super) fn have_charges_ended() -> bool {
+    SystemTime::now() >= UNIX_EPOCH + CHARGES_END
 }
 
 /// Asserts that the named budgets have the recorded spending, if that is still in their windows.
 fn assert_budgets(cluster: &ArchivedCluster, names: &[&str]) {
-    if SystemTime::now() >= UNIX_EPOCH + CHARGES_END {
+    if have_charges_ended() {
         return;
     }
 
@@ -69,7 +77,7 @@ fn assert_budgets(cluster: &ArchivedCluster, names: &[&str]) {
     assert!(reasons.iter().any(|reason| reason["rule"] == "unapproved"), "{request}");
 }
 
-fn transfer_status(idempotency_key: &str) -> String {
+pub(super) fn transfer_status(idempotency_key: &str) -> String {
     format!("transfer status --idempotency-key {idempotency_key} --initiator backend")
 }
 

@@ -38,3 +38,11 @@ pub(super) const RELEASE_A2C778E9_POSTGRES: Release = Release {
     key_count: 2,
     has_opaque_key: false,
 };
+pub(super) const RELEASE_85139B1B: Release = Release { archive: "85139b1b", ..RELEASE_C51F889C };
+pub(super) const RELEASE_85139B1B_FOUNDED: Release = Release {
+    archive: "85139b1b-founded",
+    policy_version: 2,
+    has_pending_policy: false,
+    key_count: 2,
+    has_opaque_key: false,
+};

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
-use quorate_client::{Client, NodePins, Options, Signer};
+use quorate_client::{Client, Options, Signer};
 
 /// The parsed connection file. It has names and paths, but no secrets.
 pub(crate) struct Demo(BTreeMap<String, String>);
@@ -29,8 +29,7 @@ impl Demo {
 
     /// Connects and returns a signer for one of the cluster's wallets.
     pub(crate) async fn signer(&self, wallet: &str) -> Result<Signer, Box<dyn Error>> {
-        let mut options = Options::beside(Path::new(self.get("cluster")?), "client");
-        options.node_pins = Some(NodePins::cluster_file());
+        let options = Options::beside(Path::new(self.get("cluster")?), "client");
         let client = Client::connect(&options).await?;
         let key = initiator_key(self.get("initiator_key")?)?;
         let signer = Signer::new(client, self.get(wallet)?, self.get("initiator")?, key).await?;
