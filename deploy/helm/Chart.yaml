@@ -1,7 +1,7 @@
 apiVersion: v2
 name: quorate
 description: The services that one organisation runs in a Quorate cluster
-version: 0.2.0
-appVersion: 0.2.0
+version: 0.3.0
+appVersion: 0.3.0
 # Earlier versions may not apply fsGroup to a ReadWriteOncePod volume.
 kubeVersion: ">=1.32.0-0"
