@@ -10,6 +10,7 @@
 #[path = "address_book/fixture.rs"]
 mod fixture;
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -102,7 +103,7 @@ fn add_addresses(folder: &Path, entries: u32) {
                 ..Default::default()
             };
             let answer = engine.call(frame).await.and_then(|frame| frame.body);
-            assert!(matches!(answer, Some(node_frame::Body::PolicyState(_))), "{answer:?}");
+            assert_matches!(answer, Some(node_frame::Body::PolicyState(_)));
         }
         engine.close().await;
     });

@@ -15,7 +15,7 @@ use prost::Message as _;
 use quorate_client::{State, Status, TransferState, fuzzing::transfer_status};
 use quorate_coordinator_engine::fuzzing::read_gate_answer;
 use quorate_fuzz::files;
-use quorate_host::settings::Reader;
+use quorate_host::settings::parse;
 use quorate_keystore::{Device, Places};
 use quorate_policy::{gate::MAX_REASON, intent::SignedIntent};
 use quorate_proto::v1;
@@ -108,7 +108,9 @@ fn check_transit(bytes: &[u8]) -> Option<()> {
     let token = files::temporary(b"token");
     let settings =
         format!("[seal]\nurl = {:?}\nkey = \"k\"\ntoken_file = {:?}", *ENGINE, token.path());
-    let device = Device::read(&mut Reader::new(&settings), "seal", "transit", Places::default());
+    let (device, _) = parse(&settings, "".as_ref(), |tables| {
+        Device::read(tables, "seal", "transit", Places::default())
+    });
     match device.expect("valid settings").issue() {
         Ok(issued) => {
             let json: Value = serde_json::from_slice(body).expect("JSON");

@@ -2,6 +2,8 @@
 //! tokens: no panic, canonical encodings, and no forged signature.
 #![no_main]
 
+use std::assert_matches;
+
 use libfuzzer_sys::fuzz_target;
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::governance::SignedDocument;
@@ -40,7 +42,7 @@ fuzz_target!(|bytes: &[u8]| {
         assert_eq!(signed.statement().render(), signed.body());
         check_signature(&signed);
         if is_batched(&signed) && challenge_of(&signed).is_some() {
-            assert!(matches!(signed.statement(), Statement::Approval(_)));
+            assert_matches!(signed.statement(), Statement::Approval(_));
             assert!(signed.assertion().is_some());
         }
     }

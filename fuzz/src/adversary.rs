@@ -1,7 +1,6 @@
 //! Runs a multi-party session under a fuzzer script. The network reorders, repeats, delays and
 //! forges messages, and one participant is malicious.
 
-use quorate_core::ecdsa::Fused;
 use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
 use quorate_core::id::{NodeId, SessionId};
 use quorate_core::session::Session;
@@ -36,16 +35,6 @@ impl IdentifiedSession for reshare::Resharing {
 
     fn session_id(&self) -> Option<SessionId> {
         Self::session_id(self)
-    }
-}
-
-impl IdentifiedSession for Fused {
-    fn session_seed(&self) -> SessionId {
-        Self::session_seed(self)
-    }
-
-    fn session_id(&self) -> Option<SessionId> {
-        None
     }
 }
 

@@ -23,14 +23,11 @@ class Aborted(Exception):
 
 
 class Session:
-    """One signature: call `preprocess`, then `sign`. If `fused`, two signers send S1 before they read P2."""
+    """One signature: call `preprocess`, then `sign`."""
 
-    def __init__(self, cluster: Cluster, network: Network = lambda message, _: message, *, fused: bool = False) -> None:
-        if fused and cluster.threshold != 2:
-            raise ValueError("P2 and S1 travel together only between two signers")
+    def __init__(self, cluster: Cluster, network: Network = lambda message, _: message) -> None:
         self.cluster = cluster
         self.network = network
-        self.fused = fused
         self.log: list[Message] = []
         self.rngs = {i: Rng(cluster.seed + i) for i in cluster.signers}
         pairs = {node.node_id: node.pairs for node in cluster.nodes}
@@ -51,22 +48,16 @@ class Session:
         if faults:
             raise Aborted(faults)
 
-    def _finish(self, i: bytes) -> None:
-        self.entries[i].finish(self.inbox(i, "P2"))
-
     def preprocess(self) -> None:
         self._everyone(lambda i: self.log.extend(self.entries[i].p1()))
         self._everyone(lambda i: self.log.extend(self.entries[i].p2(self.inbox(i, "P1B"), self.inbox(i, "P1P"))))
-        if not self.fused:
-            self._everyone(self._finish)
+        self._everyone(lambda i: self.entries[i].finish(self.inbox(i, "P2")))
 
     def sign(self, request: Request, dissent: dict[bytes, Request] | None = None) -> Signature:
         """The signature that all signers arrive at. Those in `dissent` were asked for something else."""
         for i, entry in self.entries.items():
             self.signers[i] = Signer(entry, (dissent or {}).get(i, request), self.cluster.shares[i])
         self._everyone(lambda i: self.log.append(self.signers[i].s1(self.rngs[i])))
-        if self.fused:
-            self._everyone(self._finish)
         self._everyone(lambda i: self.log.append(self.signers[i].s2(self.inbox(i, "S1"))))
         signatures: set[Signature] = set()
         self._everyone(lambda i: signatures.add(self.signers[i].output(self.inbox(i, "S2"))))

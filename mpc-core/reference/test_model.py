@@ -50,11 +50,11 @@ def changed(message: Message, field: Field) -> Message:
 
 class Signatures(unittest.TestCase):
     def test_libsecp256k1_recovers_the_key(self) -> None:
-        for threshold, parties, fused in [(2, 3, False), (2, 3, True), (3, 5, False)]:
+        for threshold, parties in [(2, 3), (3, 5)]:
             for path in [(), (44, 0, 7)]:
-                with self.subTest(threshold=threshold, fused=fused, path=path):
-                    cluster = Cluster(f"{threshold} {fused} {path}".encode(), threshold, parties)
-                    session, request = Session(cluster, fused=fused), cluster.request(path)
+                with self.subTest(threshold=threshold, path=path):
+                    cluster = Cluster(f"{threshold} {path}".encode(), threshold, parties)
+                    session, request = Session(cluster), cluster.request(path)
                     session.preprocess()
                     signature = session.sign(request)
                     key = PublicKey.from_signature_and_message(signature.encode() + u8(signature.recovery_id), MESSAGE)

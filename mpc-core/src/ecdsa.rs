@@ -13,8 +13,7 @@
 //!    coordinator does it.
 //!
 //! If every check passes but the signature does not verify, `blame` identifies the signer whose
-//! response is wrong. Two signers without a pool need three messages each instead of four:
-//! `fused`.
+//! response is wrong.
 //!
 //! The nonce point is unknown to everybody until all signers have fixed the request, derivation
 //! path included.
@@ -55,8 +54,8 @@
 //! Every secret value is *hedged*: derived from random bytes and a secret together
 //! (specification, 4.2). A generator that others can predict reveals nothing without the identity
 //! key. With a generator that repeats, runs still have unrelated secrets if they differ in identity
-//! key, signers, pool id or pair setups, or in the request of a `Fused` run. Pool entries are
-//! made without a key, so different keys do not separate them.
+//! key, signers, pool id or pair setups. Pool entries are made without a key, so different keys do
+//! not separate them.
 //!
 //! Hedging does not cover these cases:
 //!
@@ -74,9 +73,6 @@ mod accusation;
 pub mod blame;
 mod combine;
 mod entry;
-#[cfg(not(quorate_node_only))]
-#[cfg_attr(not(feature = "unstable"), doc(hidden))]
-pub mod fused;
 mod hashes;
 mod openings;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
@@ -92,9 +88,6 @@ pub use combine::EcdsaSignature;
 pub use combine::combine;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub use entry::PoolEntry;
-#[cfg(not(quorate_node_only))]
-#[cfg_attr(not(feature = "unstable"), doc(hidden))]
-pub use fused::Fused;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub use preprocess::{Preprocessing, Setup};
 pub use request::Payload;

@@ -493,6 +493,8 @@ impl<'a> Parsed<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use rand_chacha::ChaCha20Rng;
     use rand_core::SeedableRng;
 
@@ -541,8 +543,9 @@ mod tests {
             assert!(Envelope::open(&roster, &changed).is_err(), "byte {at}");
         }
         for len in 0..bytes.len() {
-            assert!(
-                matches!(Envelope::open(&roster, &bytes[..len]), Err(Rejection::Malformed(_))),
+            assert_matches!(
+                Envelope::open(&roster, &bytes[..len]),
+                Err(Rejection::Malformed(_)),
                 "length {len}"
             );
         }

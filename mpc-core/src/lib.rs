@@ -32,7 +32,7 @@
 // | cache of verified signatures | `identity/recurring.rs` |
 //
 // The packaged signer node is built with `--cfg quorate_node_only`, which leaves out the drivers,
-// fused ECDSA, and the code of aggregators, import dealers and export recipients.
+// and the code of aggregators, import dealers and export recipients.
 
 pub mod backup;
 mod ceremony;

@@ -145,12 +145,6 @@ impl<O> Step<O> {
         Self { write: Some(write), effects }
     }
 
-    /// Converts the step for an enclosing session, dropping the output.
-    #[cfg(not(quorate_node_only))]
-    pub(crate) fn without_output<P>(self) -> Step<P> {
-        Step { write: self.write, effects: Effects { send: self.effects.send, output: None } }
-    }
-
     /// Drops the write, for a party that keeps no state.
     #[cfg(not(quorate_node_only))]
     pub(crate) fn without_write(self) -> Self {

@@ -16,7 +16,8 @@ mod tag;
 
 pub use tag::Tag;
 
-use self::block::stream::Sha256Stream;
+use sha2::{Digest as _, Sha256};
+
 use crate::group::{Group, Point, Ristretto255, Scalar};
 
 /// Version prefix of every tag.
@@ -25,13 +26,12 @@ const PREFIX: &[u8] = b"TS1/v1/";
 /// An incremental tagged hash. `LANES` is 1 for a 32-byte digest, 2 for 64 bytes.
 #[derive(Clone, Debug)]
 pub struct Transcript<const LANES: usize> {
-    lanes: [Sha256Stream; LANES],
+    lanes: [Sha256; LANES],
 }
 
-fn start(tag: Tag) -> Sha256Stream {
-    let mut tag_hash = Sha256Stream::new(PREFIX);
-    tag_hash.update(tag.as_str().as_bytes());
-    Sha256Stream::new([tag_hash.finalize(); 2].as_flattened())
+fn start(tag: Tag) -> Sha256 {
+    let tag_hash = Sha256::new_with_prefix(PREFIX).chain_update(tag.as_str()).finalize();
+    Sha256::new_with_prefix(tag_hash).chain_update(tag_hash)
 }
 
 /// `H(tag; ..)`: 32 bytes.
@@ -53,7 +53,7 @@ pub fn wide(tag: Tag) -> Transcript<2> {
 /// hash.
 #[must_use]
 pub fn body_digest(body: &[u8]) -> [u8; 32] {
-    Sha256Stream::new(body).finalize()
+    Sha256::digest(body).into()
 }
 
 impl<const LANES: usize> Transcript<LANES> {
@@ -140,7 +140,7 @@ impl Transcript<1> {
     #[must_use]
     pub fn digest(self) -> [u8; 32] {
         let [lane] = self.lanes;
-        lane.finalize()
+        lane.finalize().into()
     }
 }
 

@@ -1,6 +1,7 @@
 //! Key generation among honest parties: every committee up to seven, both curves, every order of
 //! messages.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::codec::{DecodeError, Problem};
@@ -199,10 +200,7 @@ fn a76_every_order_of_the_messages_gives_the_same_key() {
             if let Some(copy) = delivered.get(pick).filter(|_| state >> 20 & 3 == 0) {
                 let before = simulator.network.len();
                 let again = simulator.deliver(copy.clone());
-                assert!(
-                    matches!(again, Ok(()) | Err(Error::Rejected(Rejection::Finished))),
-                    "{again:?}"
-                );
+                assert_matches!(again, Ok(()) | Err(Error::Rejected(Rejection::Finished)));
                 assert_eq!(simulator.network.len(), before);
             }
             delivered.push(flight);

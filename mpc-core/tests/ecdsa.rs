@@ -5,7 +5,6 @@ mod blame;
 mod copies;
 mod derivation;
 mod edges;
-mod fused;
 mod keygen;
 mod misbehaviour;
 mod pair_reports;

@@ -1,5 +1,7 @@
 //! Soundness of evidence: real faults are proven, and no honest party can be blamed.
 
+use std::assert_matches;
+
 use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
 use quorate_core::evidence::{self, EvidenceError};
 use quorate_core::group::{Point, Ristretto255, Scalar};
@@ -109,7 +111,7 @@ fn equivocation_requires_two_broadcasts_with_the_same_header() {
         (first, seal(private, b"two")),
         (seal(private, b"one"), seal(private, b"two")),
     ] {
-        assert!(matches!(verify(&a, &b), Err(EvidenceError::NotProven(_))));
+        assert_matches!(verify(&a, &b), Err(EvidenceError::NotProven(_)));
     }
 }
 
@@ -144,8 +146,9 @@ fn honest_messages_prove_no_fault() {
             for claim in 1..=5 {
                 let bytes = claimed(claim, &context, &messages);
                 let verdict = evidence::verify(&simulator.committee.roster, &bytes);
-                assert!(
-                    matches!(verdict, Err(EvidenceError::NotProven(_))),
+                assert_matches!(
+                    verdict,
+                    Err(EvidenceError::NotProven(_)),
                     "claim {claim}: {verdict:?}"
                 );
             }
@@ -252,7 +255,7 @@ fn a50_honest_originals_prove_nothing_to_a_smaller_roster() {
     let three = Simulator::start(Purpose::Ed25519, 2, 3, 22);
     let bytes = claimed(ECHO, &context(&three, 22), &[claim, shown]);
     for roster in [&smaller, &committee.roster] {
-        assert!(matches!(evidence::verify(roster, &bytes), Err(EvidenceError::NotProven(_))));
+        assert_matches!(evidence::verify(roster, &bytes), Err(EvidenceError::NotProven(_)));
     }
 }
 
@@ -333,10 +336,10 @@ fn a62_originals_in_another_version_blame_nobody_and_time_out() {
     let sent = sent(&mut other);
     let [first, ..] = rounds(&other, &sent);
     let messages = [first, vec![claim, shown]].concat();
-    assert!(matches!(
+    assert_matches!(
         evidence::verify(&committee.roster, &claimed(ECHO, &context, &messages)),
         Err(EvidenceError::NotProven("the originals are in another version of the protocol"))
-    ));
+    );
 }
 
 /// A member sends two direct messages to a peer that does not know the session id yet.
@@ -359,7 +362,7 @@ fn two_private_messages_end_nothing_and_accuse_nobody() {
     let (first, second) = (letter(b"a"), letter(b"b"));
     assert!(simulator.deliver(first).is_ok());
     let refused = simulator.deliver(second);
-    assert!(matches!(refused, Err(Error::Rejected(_))), "{refused:?}");
+    assert_matches!(refused, Err(Error::Rejected(_)));
     simulator.run();
     assert_eq!(simulator.output(1).share.public().nodes().len(), 3);
 }

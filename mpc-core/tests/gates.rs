@@ -58,7 +58,7 @@ fn mentioning(needle: &str) -> Vec<String> {
 fn hashing_happens_in_the_transcript_only() {
     assert_eq!(
         mentioning("sha2::"),
-        ["transcript/block.rs", "transcript/block/stream.rs", "transcript/ciphersuite.rs"]
+        ["transcript.rs", "transcript/block.rs", "transcript/ciphersuite.rs"]
     );
 }
 
@@ -101,7 +101,7 @@ fn a5_protocols_use_zip_only_where_listed() {
         ("ecdsa/products.rs", 2),
         ("ecdsa/sign/checks.rs", 1),
         ("frost/aggregate.rs", 1),
-        ("frost/suite.rs", 3),
+        ("frost/suite.rs", 2),
     ];
     for (name, code) in sources().into_iter().filter(|(name, _)| {
         protocols.iter().any(|place| name.starts_with(place))

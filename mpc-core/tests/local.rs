@@ -1,5 +1,7 @@
 //! The in-process committee. The README's examples cover the successful Ed25519 cases.
 
+use std::assert_matches;
+
 use quorate_core::ecdsa::Payload;
 use quorate_core::frost::{SigningRequest, Tweak};
 use quorate_core::hd::DerivationPath;
@@ -36,10 +38,10 @@ fn invalid_calls_are_refused_and_change_nothing() {
     let request = SigningRequest::new(Purpose::Ed25519, vec![1], Tweak::None).unwrap();
     for signers in [&[][..], &[1], &[1, 1, 2], &[0, 1], &[1, 4]] {
         let end = committee.sign(signers, &request, rng);
-        assert!(matches!(end, Err(Error::Misuse(_))), "{signers:?}");
+        assert_matches!(end, Err(Error::Misuse(_)), "{signers:?}");
     }
     let end = committee.preprocess(&[1, 2], rng);
-    assert!(matches!(end, Err(Error::Misuse(Misuse::WrongPurpose { .. }))));
+    assert_matches!(end, Err(Error::Misuse(Misuse::WrongPurpose { .. })));
     for (threshold, parties) in [(1, 3), (4, 3), (2, 33), (0, 0)] {
         let refusal = Misuse::InvalidParams { threshold, parties };
         assert_eq!(committee.reshare(threshold, parties, rng), Err(refusal.into()));

@@ -173,7 +173,7 @@ fn frost_nonces(patterns: &mut SecretPatterns) {
     let secret = shares[0].view::<Ed25519>().unwrap().1.dangerous_to_bytes();
     let mut source = rng(SEED);
     for name in ["hiding nonce", "binding nonce"] {
-        patterns.add(name, &Ed25519Sha512::h3(&draw(&mut source), &secret).encode());
+        patterns.add(name, &Ed25519Sha512::h3(&draw(&mut source), &secret).unwrap().encode());
     }
 
     let [(nonces, own), (_, other)] =

@@ -1,5 +1,7 @@
 //! Compares the policy decision for a payment under an address book of 10 and of 100,000 entries.
 
+use std::assert_matches;
+
 use benches::{Contestant, Effort, Filter, compare, timed};
 use quorate_policy::chain::Address;
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
@@ -72,7 +74,7 @@ fn contestant<'a>(name: &'static str, book: &'a RecordSet, is_token: bool) -> Co
             let policy = book.in_force(&Moment::of_wall(NOW)).expect("a policy");
             evaluate(policy, &keys, &signed, &[], &facts)
         });
-        assert!(matches!(verdict, Verdict::Approved(_)), "{verdict:?}");
+        assert_matches!(verdict, Verdict::Approved(_));
         took
     };
     (name, Box::new(run))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::ecdsa::{self, Fused, Opened, Payload, Preprocessing, Setup, SigningRequest};
+use quorate_core::ecdsa::{self, Opened, Payload, Preprocessing, Setup, SigningRequest};
 use quorate_core::envelope::Envelope;
 use quorate_core::id::{NodeId, PoolId, RequestId, SessionId};
 use quorate_core::{Error, Fault};
@@ -33,17 +33,6 @@ pub fn sign(committee: &Committee, rng: &mut SecretRng) -> Result {
         // Combining verifies the signature.
         ecdsa::combine(&committee.roster, &request, &entry, &openings, &responses)?;
     }
-    committee.expect_secrets();
-    Ok(())
-}
-
-/// Signs in the three rounds of two signers without a pool.
-pub fn sign_fused(committee: &Committee, rng: &mut SecretRng) -> Result {
-    let (pool_id, request) = (PoolId::from_bytes(rng.public_id()), request(committee, rng)?);
-    network::run(&committee.roster, committee.signers(), |node| {
-        let (setup, share) = (setup(committee, node, pool_id), committee.share(node).clone());
-        Fused::start(setup, request.clone(), share, node.identity.clone(), rng, NOW_MS, TIMEOUT_MS)
-    })?;
     committee.expect_secrets();
     Ok(())
 }

@@ -57,7 +57,6 @@ fn protocols(rng: &mut SecretRng) -> Result {
         pair::refuse_wrong_messages(&key, rng)
     })?;
     stage("ECDSA: two signers", || ecdsa::sign(&key, rng))?;
-    stage("ECDSA: two signers, fused", || ecdsa::sign_fused(&key, rng))?;
     stage("ECDSA: failed product check", || ecdsa::refuse_wrong_product(&key, rng))?;
     stage("ECDSA: blame, two signers", || ecdsa::explain(&key, rng))?;
     stage("ECDSA: backup", || recovery::back_up(&key, rng))?;

@@ -9,7 +9,6 @@ mod attempt;
 mod backup_file;
 mod batches;
 mod dkg_session;
-mod ecdsa_fused;
 mod ecdsa_message;
 mod ecdsa_reshare;
 mod ecdsa_session;
@@ -71,7 +70,6 @@ fn main() -> ExitCode {
         ("channel_frames", parties::channel_frames()),
         ("cli_files", external_input::cli_files()),
         ("dkg_session", dkg_session::seeds()),
-        ("ecdsa_fused", ecdsa_fused::seeds()),
         ("ecdsa_message", ecdsa_message::seeds()),
         ("ecdsa_reshare", ecdsa_reshare::seeds()),
         ("ecdsa_session", ecdsa_session::seeds()),

@@ -1,6 +1,7 @@
 //! The recording of an honest ceremony. All randomness is seeded, so the recorded messages are
 //! valid in every later run.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use quorate_core::Error;
@@ -64,7 +65,7 @@ impl Rehearsal {
         } else {
             Pending::dangerous_from_bytes(&self.record).expect("a record").finish(votes).map(drop)
         };
-        assert!(matches!(result, Err(Error::Rejected(_))), "{result:?}");
+        assert_matches!(result, Err(Error::Rejected(_)));
     }
 }
 

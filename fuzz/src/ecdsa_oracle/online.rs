@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::ecdsa::blame::Verdict;
-use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
+use quorate_core::envelope::{Envelope, Kind, Recipient};
 use quorate_core::id::NodeId;
 use quorate_core::roster::Roster;
 use quorate_core::transcript::{self, Tag};
@@ -44,20 +44,6 @@ impl Transcript {
             changes.iter().filter_map(|change| opening_defect(me, *node, change))
         });
         defects.collect()
-    }
-
-    /// The refusals with which signer `me` of a fused run must answer its peer's opening or, after
-    /// a genuine opening, its response.
-    pub(super) fn peer_defects(&self, me: NodeId, message: &Envelope) -> Vec<Refusal> {
-        let Header { kind, from, .. } = *message.header();
-        let defect = |change: &Change| match kind {
-            Kind::EcdsaOpen => opening_defect(me, from, change),
-            _ => Some(response_defect(from, change)),
-        };
-        match self.read_broadcast(kind, message) {
-            Ok(changes) => changes.iter().filter_map(defect).collect(),
-            Err(defects) => defects,
-        }
     }
 
     /// The refusals with which the combiner must answer these messages.

@@ -1,10 +1,8 @@
-//! The expected steps of preprocessing and of a fused signature (specification, 7.1 and 7.2).
+//! The expected steps of preprocessing (specification, 7.1).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::envelope::Kind::{
-    self, EcdsaCommit, EcdsaExtend, EcdsaMultiply, EcdsaOpen, EcdsaRespond,
-};
+use quorate_core::envelope::Kind::{self, EcdsaCommit, EcdsaExtend, EcdsaMultiply};
 use quorate_core::envelope::{Envelope, Recipient};
 use quorate_core::id::NodeId;
 use quorate_core::session::{Effects, Inbound, Outbound, Session};
@@ -17,14 +15,13 @@ use crate::oracle::{Oracle, Refusal, assert_result};
 use crate::signers::Trial;
 use crate::{batch, forge};
 
-const ROUNDS: [Kind; 5] = [EcdsaCommit, EcdsaExtend, EcdsaMultiply, EcdsaOpen, EcdsaRespond];
+const ROUNDS: [Kind; 3] = [EcdsaCommit, EcdsaExtend, EcdsaMultiply];
 
 /// Predicts every step of the honest signers: its error, or the messages that it sends and whether
 /// it finishes. After an abort, every step must repeat the error, so nothing more is sent.
 #[derive(Debug)]
 pub struct SessionOracle {
     transcript: Transcript,
-    is_fused: bool,
     signers: BTreeMap<NodeId, Signer>,
 }
 
@@ -35,8 +32,6 @@ struct Signer {
     received: BTreeMap<(Kind, NodeId), Envelope>,
     /// The messages that it must have sent after round 1, by kind and receiver.
     sent: BTreeSet<(Kind, NodeId)>,
-    /// In a fused run, a multiplication that overtook its sender's round 1.
-    early: Option<Envelope>,
     has_entry: bool,
     /// The error of every further step, once the session has ended.
     end: Option<Error>,
@@ -66,13 +61,7 @@ impl SessionOracle {
     pub fn preprocessing(trial: &'static Trial) -> Self {
         let honest = trial.set.iter().filter(|node| **node != trial.adversary());
         let signers = honest.map(|node| (*node, Signer::default())).collect();
-        Self { transcript: Transcript::new(trial), is_fused: false, signers }
-    }
-
-    /// The oracle for `Fused` sessions that start at time 0.
-    #[must_use]
-    pub fn fused(trial: &'static Trial) -> Self {
-        Self { is_fused: true, ..Self::preprocessing(trial) }
+        Self { transcript: Transcript::new(trial), signers }
     }
 }
 
@@ -153,8 +142,7 @@ impl Prediction<'_> {
     }
 
     fn time_out(&self) -> Stop {
-        let kinds = if self.oracle.is_fused { &ROUNDS[..] } else { &ROUNDS[..3] };
-        let is_missing = |peer: &NodeId| !kinds.iter().all(|kind| self.has(*kind, *peer));
+        let is_missing = |peer: &NodeId| !ROUNDS.iter().all(|kind| self.has(*kind, *peer));
         let missing = self.peers().into_iter().filter(is_missing).collect();
         Stop::Fatal(vec![Error::TimedOut { missing }.into()])
     }
@@ -166,13 +154,8 @@ impl Prediction<'_> {
         if from != input.from || !self.peers().contains(&from) {
             return Err(Rejection::WrongSender.into());
         }
-        if self.oracle.is_fused {
-            self.take_fused(envelope)?;
-            self.sign(from)
-        } else {
-            self.preprocess(envelope)?;
-            Ok(self.signer.has_entry)
-        }
+        self.preprocess(envelope)?;
+        Ok(self.signer.has_entry)
     }
 
     fn preprocess(&mut self, envelope: Envelope) -> Result<(), Stop> {
@@ -255,8 +238,7 @@ impl Prediction<'_> {
     fn multiplication_defects(&self) -> Vec<Refusal> {
         let transcript = &self.oracle.transcript;
         let is_altered = |envelope: &Envelope| {
-            // Only a buffered opening or response can lack a genuine version.
-            let Some(genuine) = transcript.genuine(envelope) else { return false };
+            let genuine = transcript.genuine(envelope).expect("an accepted message");
             let is_batched = batch::is_batched(envelope.as_bytes());
             match envelope.header().kind {
                 EcdsaCommit => genuine.is_batched != is_batched || genuine.body != envelope.body(),
@@ -280,51 +262,5 @@ impl Prediction<'_> {
             })
         };
         self.peers().into_iter().flat_map(defects).collect()
-    }
-
-    /// Takes a message of a fused run, which keeps early messages unchecked until they are due.
-    fn take_fused(&mut self, envelope: Envelope) -> Result<(), Stop> {
-        let kind = envelope.header().kind;
-        let peer = envelope.header().from;
-        let has_opened = self.signer.sent.contains(&(EcdsaOpen, peer));
-        match kind {
-            EcdsaOpen | EcdsaRespond if self.has(kind, peer) => {
-                return Err(Rejection::Replayed.into());
-            }
-            EcdsaOpen | EcdsaRespond => drop(self.signer.received.insert((kind, peer), envelope)),
-            EcdsaMultiply if !has_opened && self.signer.early.is_some() => {
-                return Err(Rejection::Replayed.into());
-            }
-            EcdsaMultiply if !has_opened => self.signer.early = Some(envelope),
-            _ if self.signer.has_entry => return Err(Rejection::Finished.into()),
-            _ => self.preprocess(envelope)?,
-        }
-
-        // The opening is sent with the multiplication.
-        if self.signer.sent.contains(&(EcdsaMultiply, peer))
-            && self.signer.sent.insert((EcdsaOpen, peer))
-            && let Some(early) = self.signer.early.take()
-            && let Err(fatal @ Stop::Fatal(_)) = self.preprocess(early)
-        {
-            return Err(fatal);
-        }
-        Ok(())
-    }
-
-    /// The online rounds of a fused run. Returns whether the session must finish.
-    fn sign(&mut self, peer: NodeId) -> Result<bool, Stop> {
-        if !self.signer.has_entry || !self.has(EcdsaOpen, peer) {
-            return Ok(false);
-        }
-        let defects = |kind| {
-            self.oracle.transcript.peer_defects(self.me, &self.signer.received[&(kind, peer)])
-        };
-        stop_on(defects(EcdsaOpen))?;
-        let is_finished = self.has(EcdsaRespond, peer);
-        if is_finished {
-            stop_on(defects(EcdsaRespond))?;
-        }
-        self.signer.sent.insert((EcdsaRespond, peer));
-        Ok(is_finished)
     }
 }

@@ -154,6 +154,8 @@ pub fn open_node_keys(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::testing::rng;
 
@@ -189,6 +191,6 @@ mod tests {
             refused(&changed, &public(&node), &mine);
         }
         let short = refused(&sealed[1..], &public(&node), &mine);
-        assert!(matches!(short, BackupError::Malformed(_)), "{short}");
+        assert_matches!(short, BackupError::Malformed(_));
     }
 }

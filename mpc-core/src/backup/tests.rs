@@ -1,5 +1,7 @@
 //! Tests of backup round trips and of the rejection of invalid backups.
 
+use std::assert_matches;
+
 use super::*;
 use crate::dkg::DkgOutput;
 use crate::id::{Params, Purpose};
@@ -59,7 +61,7 @@ fn a_backup_for_another_recipient_index_or_key_is_unproven() {
         backup.verify(public, index(4), &mine.public()),
         Err(BackupError::Misuse(Misuse::InvalidKey("the index is not a member")))
     );
-    assert!(matches!(backup.verify(public, index(1), &[0; 32]), Err(BackupError::Malformed(_))));
+    assert_matches!(backup.verify(public, index(1), &[0; 32]), Err(BackupError::Malformed(_)));
 }
 
 #[test]
@@ -100,8 +102,9 @@ fn a_modified_backup_is_rejected() {
         let result = Backup::decode(&changed)
             .map_err(BackupError::from)
             .and_then(|backup| backup.verify(public, index(1), &recovery.public()));
-        assert!(
-            matches!(result, Err(BackupError::Unproven | BackupError::Malformed(_))),
+        assert_matches!(
+            result,
+            Err(BackupError::Unproven | BackupError::Malformed(_)),
             "byte {at}: {result:?}"
         );
     }

@@ -4,6 +4,8 @@
     reason = "field and group operations wrap by definition"
 )]
 
+use std::assert_matches;
+
 use super::collect::{InsertOutcome, RoundCollector};
 use super::complaint::Complaint;
 use super::finish::FinalizeKey;
@@ -68,14 +70,14 @@ impl<G: FinalizeKey> Run<G> {
             let header =
                 originals::header(&plan, plan.session_seed, 1, committee.node(number)).unwrap();
             let envelope = Envelope::sealed(committee.identity(number), header, &message.encode());
-            assert!(matches!(
+            assert_matches!(
                 first.insert(envelope, |body| round1::Commit::decode(
                     &plan,
                     &committee.node(number),
                     body
                 )),
                 InsertOutcome::New
-            ));
+            );
             committed.push((number, state));
         }
 
@@ -88,7 +90,7 @@ impl<G: FinalizeKey> Run<G> {
             let body = message.encode(&plan);
             let envelope = Envelope::sealed(committee.identity(number), header, &body);
             let decode = |body: &[u8]| round2::Reveal::decode(&plan, &committee.node(number), body);
-            assert!(matches!(second.insert(envelope, decode), InsertOutcome::New));
+            assert_matches!(second.insert(envelope, decode), InsertOutcome::New);
             dealt.push(state);
         }
         Self { committee, plan, session, first, second, dealt }

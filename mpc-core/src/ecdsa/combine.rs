@@ -80,22 +80,12 @@ pub fn combine(
     openings: &[Vec<u8>],
     responses: &[Vec<u8>],
 ) -> Result<EcdsaSignature, Error> {
-    combine_unauthenticated(request, entry, openings, responses).or_else(|_| {
+    combine_with(Envelope::decode_unverified, request, entry, openings, responses).or_else(|_| {
         let open = |bytes: &[u8]| Envelope::open(roster, bytes);
         combine_with(open, request, entry, openings, responses).map_err(|error| {
             error.with_verified_evidence(|evidence| verify_evidence(roster, evidence))
         })
     })
-}
-
-/// As [`combine`], without verifying the envelope signatures.
-pub(super) fn combine_unauthenticated(
-    request: &SigningRequest,
-    entry: &SessionId,
-    openings: &[Vec<u8>],
-    responses: &[Vec<u8>],
-) -> Result<EcdsaSignature, Error> {
-    combine_with(Envelope::decode_unverified, request, entry, openings, responses)
 }
 
 fn combine_with(

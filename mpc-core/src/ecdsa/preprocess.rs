@@ -30,9 +30,6 @@ pub use self::checks::recheck;
 use super::accusation::RunContext;
 use super::entry::{PoolEntry, ZeroShare};
 use super::hashes::{nonce_commitment, session_id, session_seed, zero_commitment};
-use super::request::SigningRequest;
-#[cfg(not(quorate_node_only))]
-use super::sign::PartialEntry;
 use super::verifier::verify_evidence;
 use super::wire::{Commit, Extend, Signed, header};
 use super::{PointBytes, SecretScalar, has_zero_shares, peers};
@@ -67,20 +64,15 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// Creates the hedged generator of this run. `request` is given if it is already known.
-    pub(super) fn hedge(
-        &self,
-        identity: &IdentityKey,
-        request: Option<&SigningRequest>,
-        rng: &mut impl CryptoRng,
-    ) -> HedgedRng {
+    /// Creates the hedged generator of this run.
+    fn hedge(&self, identity: &IdentityKey, rng: &mut impl CryptoRng) -> HedgedRng {
         let seed = session_seed(&self.signers, &self.pool_id);
         let pairs = self.pairs.values().flat_map(|pair| *pair.name().as_bytes());
         let pairs: Vec<u8> = pairs.collect();
-        let request = request.map_or(&[][..], |request| request.name());
         let fresh = SecretBytes::random(rng);
         let secret = identity.dangerous_to_seed();
-        HedgedRng::new("ecdsa/run", &fresh, secret.as_slice(), &[seed.as_bytes(), &pairs, request])
+        // The specification's third field is always empty.
+        HedgedRng::new("ecdsa/run", &fresh, secret.as_slice(), &[seed.as_bytes(), &pairs, &[]])
     }
 }
 
@@ -168,7 +160,7 @@ impl Preprocessing {
         now_ms: u64,
         timeout_ms: u64,
     ) -> Result<(Self, Step<PoolEntry>), Error> {
-        let rng = &mut setup.hedge(&identity, None, rng);
+        let rng = &mut setup.hedge(&identity, rng);
         Self::start_unhedged(setup, identity, rng, now_ms, timeout_ms)
     }
 
@@ -184,7 +176,7 @@ impl Preprocessing {
         now_ms: u64,
         timeout_ms: u64,
     ) -> Result<(Self, Step<PoolEntry>), Error> {
-        let rng = &mut setup.hedge(&identity, None, rng);
+        let rng = &mut setup.hedge(&identity, rng);
         Self::begin(setup, identity, rng, now_ms.saturating_add(timeout_ms), true)
     }
 
@@ -367,26 +359,6 @@ impl Preprocessing {
     #[must_use]
     pub const fn session_seed(&self) -> SessionId {
         self.session_seed
-    }
-
-    /// The partial entry of a two-signer run that is waiting for the peer's multiplication.
-    #[cfg(not(quorate_node_only))]
-    pub(super) fn partial_entry(&self) -> Option<PartialEntry<'_>> {
-        let (peer, extended) = self.extended.iter().next()?;
-        match &self.phase {
-            Phase::Running(own) if !has_zero_shares(&self.signers) => Some(PartialEntry {
-                session_id: self.session_id?,
-                me: self.me,
-                peer: *peer,
-                nonce: &own.nonce,
-                nonce_point: *own.nonce_point.bytes(),
-                blind: own.blind,
-                echo: self.echo,
-                sent: &extended.sent,
-                sent_points: extended.sent_points,
-            }),
-            _ => None,
-        }
     }
 
     /// The description of this run for evidence.

@@ -15,8 +15,6 @@
 
 mod arithmetic;
 mod checks;
-#[cfg(not(quorate_node_only))]
-mod early;
 
 use core::fmt;
 #[cfg(feature = "blame")]
@@ -26,8 +24,6 @@ use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
 use self::arithmetic::{key_part, mask};
-#[cfg(not(quorate_node_only))]
-pub(super) use self::early::{Early, PartialEntry};
 use super::SecretScalar;
 use super::entry::{PeerProducts, PoolEntry};
 use super::openings::{openings_echo, read_openings};
@@ -198,8 +194,7 @@ impl Opened {
         identity: &IdentityKey,
         openings: &[Vec<u8>],
     ) -> Result<Vec<u8>, Error> {
-        let open = |bytes: &[u8]| self.open_unless_own(roster, bytes);
-        let envelope = self.check_and_answer(open, identity, openings).map_err(|error| {
+        let envelope = self.check_and_answer(roster, identity, openings).map_err(|error| {
             error.with_verified_evidence(|evidence| verify_evidence(roster, evidence))
         })?;
         Ok(envelope.into_bytes())
@@ -217,8 +212,7 @@ impl Opened {
         identity: &IdentityKey,
         openings: &[Vec<u8>],
     ) -> Result<(Vec<u8>, Responded), Error> {
-        let open = |bytes: &[u8]| self.open_unless_own(roster, bytes);
-        let envelope = self.check_and_answer(open, identity, openings).map_err(|error| {
+        let envelope = self.check_and_answer(roster, identity, openings).map_err(|error| {
             error.with_verified_evidence(|evidence| verify_evidence(roster, evidence))
         })?;
         let peers = self.entry.peers.into_iter();
@@ -243,7 +237,7 @@ impl Opened {
 
     fn check_and_answer(
         &self,
-        open: impl Fn(&[u8]) -> Result<Envelope, Rejection>,
+        roster: &Roster,
         identity: &IdentityKey,
         openings: &[Vec<u8>],
     ) -> Result<Envelope, Error> {
@@ -251,6 +245,7 @@ impl Opened {
             return Err(Misuse::IdentityMismatch.into());
         }
 
+        let open = |bytes: &[u8]| self.open_unless_own(roster, bytes);
         let openings = read_openings(open, &self.request, self.session, openings)?;
         let own = openings.get(&self.entry.me).map(|held| held.envelope.digest());
         if own != Some(self.own.envelope.digest()) {

@@ -49,13 +49,14 @@ impl<G: Group> SecretPair<G> {
         hiding: &[u8; 32],
         binding: &[u8; 32],
         share: &SecretScalar<G>,
-    ) -> (Self, CommitmentPair<S>) {
+    ) -> Result<(Self, CommitmentPair<S>), Error> {
         let share = share.dangerous_to_bytes();
-        let secrets = [hiding, binding].map(|random| SecretScalar::boxed(S::h3(random, &share)));
+        let nonce = |random| S::h3(random, &share).map(SecretScalar::boxed);
+        let secrets = [nonce(hiding)?, nonce(binding)?];
         let [hiding, binding] = &secrets;
         let commitment =
             CommitmentPair::to_secrets(hiding.expose_secret(), binding.expose_secret());
-        (Self(Box::new(secrets)), commitment)
+        Ok((Self(Box::new(secrets)), commitment))
     }
 
     #[cfg(test)]
@@ -89,7 +90,7 @@ impl<G: Group> SecretPair<G> {
                     *hedge::derive(label, random, secret.as_slice(), &[value]).expose_secret();
             }
         }
-        Ok(Self::derive(&hiding, &binding, share))
+        Self::derive(&hiding, &binding, share)
     }
 }
 

@@ -58,12 +58,12 @@ impl<S: Suite> BoundCommitments<S> {
     /// Binding factors, group commitment and challenge (RFC 9591, sections 4.3 to 4.6). `pairs` are
     /// in the order of indices.
     ///
-    /// Returns `None` if the group commitment is the identity, which no signer can cause alone.
+    /// Aborts if the group commitment is the identity, which no signer can cause alone.
     pub(crate) fn new_vartime(
         key: OutputKey<S>,
         pairs: impl IntoIterator<Item = (PartyIndex, CommitmentPair<S>)>,
         message: &[u8],
-    ) -> Option<Self> {
+    ) -> Result<Self, Error> {
         let mut signers: Vec<_> = pairs
             .into_iter()
             .map(|(index, pair)| Signer { index, pair, factor: Scalar::zero() })
@@ -72,7 +72,7 @@ impl<S: Suite> BoundCommitments<S> {
         for signer in &mut signers {
             let common = input.len();
             input.extend_from_slice(&Scalar::<S::Group>::from_index(signer.index).encode());
-            signer.factor = S::h1(&input);
+            signer.factor = S::h1(&input)?;
             input.truncate(common);
         }
 
@@ -81,11 +81,11 @@ impl<S: Suite> BoundCommitments<S> {
         let hiding: Point<S::Group> = signers.iter().map(|signer| signer.pair.hiding).sum();
         let sum = hiding + Point::multi_mul_vartime(&terms);
         if sum.is_identity() {
-            return None;
+            return Err(Abort::unattributed(Fault::IdentityResult).into());
         }
         let (nonce, nonce_encoded, flipped) = S::normalize(&sum, sum.encode());
         let challenge = S::h2(&nonce_encoded, &key.encoded, message);
-        Some(Self { key, signers, nonce, nonce_encoded, flipped, challenge })
+        Ok(Self { key, signers, nonce, nonce_encoded, flipped, challenge })
     }
 
     /// The common prefix of all binding factor inputs: the key, the message hash and the commitment
@@ -351,12 +351,7 @@ fn bind_commitments<S: Suite>(
         ));
     }
 
-    let session =
-        BoundCommitments::new_vartime(output, pairs, request.message()).ok_or_else(|| Abort {
-            fault: Fault::IdentityResult,
-            culprits: Vec::new(),
-            evidence: None,
-        })?;
+    let session = BoundCommitments::new_vartime(output, pairs, request.message())?;
     Ok(Box::new(SuitePackage { session, points: points.clone() }))
 }
 

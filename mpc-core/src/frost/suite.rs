@@ -12,9 +12,10 @@ use core::fmt::Debug;
 
 use zeroize::Zeroizing;
 
+use crate::Error;
 use crate::group::{Ed25519, Point, PointBytes, Scalar, Secp256k1};
 use crate::keys::KeyGroup;
-use crate::transcript::ciphersuite::{bip340_tagged, expand_message_xmd_sha256_48, sha256, sha512};
+use crate::transcript::ciphersuite::{bip340_tagged, expand_message_xmd, sha256, sha512};
 
 mod sealed {
     /// Seals the trait: an external suite would bring hashes that were never checked against the
@@ -37,7 +38,10 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
     const CONTEXT: &'static str;
 
     /// H1, the binding factor hash.
-    fn h1(input: &[u8]) -> Scalar<Self::Group>;
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`].
+    fn h1(input: &[u8]) -> Result<Scalar<Self::Group>, Error>;
     /// H2, the challenge: over R, the group key and the message, each in the form that the suite's
     /// verifiers hash.
     fn h2(
@@ -46,7 +50,10 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
         message: &[u8],
     ) -> Scalar<Self::Group>;
     /// H3, the nonce hash, over fresh random bytes and an encoded secret share. Constant time.
-    fn h3(random: &[u8; 32], secret: &[u8; 32]) -> Scalar<Self::Group>;
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`].
+    fn h3(random: &[u8; 32], secret: &[u8; 32]) -> Result<Scalar<Self::Group>, Error>;
     /// H4, the message hash.
     fn h4(message: &[u8]) -> Self::Digest;
     /// H5, the hash of the encoded list of commitments.
@@ -84,8 +91,8 @@ impl Suite for Ed25519Sha512 {
 
     const CONTEXT: &'static str = "FROST-ED25519-SHA512-v1";
 
-    fn h1(input: &[u8]) -> Scalar<Ed25519> {
-        Scalar::from_wide_le(&sha512(&[Self::CONTEXT.as_bytes(), b"rho", input]))
+    fn h1(input: &[u8]) -> Result<Scalar<Ed25519>, Error> {
+        Ok(Scalar::from_wide_le(&sha512(&[Self::CONTEXT.as_bytes(), b"rho", input])))
     }
 
     fn h2(
@@ -96,9 +103,9 @@ impl Suite for Ed25519Sha512 {
         Scalar::from_wide_le(&sha512(&[nonce.as_slice(), key.as_slice(), message]))
     }
 
-    fn h3(random: &[u8; 32], secret: &[u8; 32]) -> Scalar<Ed25519> {
+    fn h3(random: &[u8; 32], secret: &[u8; 32]) -> Result<Scalar<Ed25519>, Error> {
         let digest = Zeroizing::new(sha512(&[Self::CONTEXT.as_bytes(), b"nonce", random, secret]));
-        Scalar::from_wide_le(&digest)
+        Ok(Scalar::from_wide_le(&digest))
     }
 
     fn h4(message: &[u8]) -> [u8; 64] {
@@ -123,14 +130,16 @@ pub(crate) struct Secp256k1Sha256;
 pub(crate) struct Secp256k1Sha256Tr;
 
 /// hash_to_field of RFC 9380 for one scalar, with `context || domain` as domain separation tag.
-fn hash_to_scalar(context: &str, domain: &str, parts: &[&[u8]]) -> Scalar<Secp256k1> {
-    let uniform = Zeroizing::new(expand_message_xmd_sha256_48(
-        parts,
-        &[context.as_bytes(), domain.as_bytes()],
-    ));
+fn hash_to_scalar(
+    context: &str,
+    domain: &str,
+    parts: &[&[u8]],
+) -> Result<Scalar<Secp256k1>, Error> {
+    // A scalar takes 48 bytes, which follow 16 leading zeros.
     let mut wide = Zeroizing::new([0; 64]);
-    wide.iter_mut().skip(16).zip(uniform.iter()).for_each(|(wide, byte)| *wide = *byte);
-    Scalar::from_wide_be(&wide)
+    let (_, uniform) = wide.split_at_mut(16);
+    expand_message_xmd(parts, &[context.as_bytes(), domain.as_bytes()], uniform)?;
+    Ok(Scalar::from_wide_be(&wide))
 }
 
 /// The hashes common to both secp256k1 suites, up to the context string.
@@ -139,11 +148,11 @@ macro_rules! secp256k1_hashes {
         type Group = Secp256k1;
         type Digest = [u8; 32];
 
-        fn h1(input: &[u8]) -> Scalar<Secp256k1> {
+        fn h1(input: &[u8]) -> Result<Scalar<Secp256k1>, Error> {
             hash_to_scalar(Self::CONTEXT, "rho", &[input])
         }
 
-        fn h3(random: &[u8; 32], secret: &[u8; 32]) -> Scalar<Secp256k1> {
+        fn h3(random: &[u8; 32], secret: &[u8; 32]) -> Result<Scalar<Secp256k1>, Error> {
             hash_to_scalar(Self::CONTEXT, "nonce", &[random, secret])
         }
 
@@ -168,7 +177,7 @@ impl Suite for Secp256k1Sha256 {
         key: &PointBytes<Secp256k1>,
         message: &[u8],
     ) -> Scalar<Secp256k1> {
-        hash_to_scalar(Self::CONTEXT, "chal", &[nonce.as_slice(), key.as_slice(), message])
+        hash_to_scalar(Self::CONTEXT, "chal", &[nonce.as_slice(), key.as_slice(), message]).unwrap()
     }
 }
 

@@ -51,7 +51,7 @@ fn run<S: Suite>(case: &Record, signers: &[&Record]) -> (Vec<u8>, Vec<u8>, Vec<u
         let number: u16 = signer.text("index").parse().unwrap();
         let share = &shares[usize::from(number) - 1];
         let random = [signer.array("hiding_random"), signer.array("binding_random")];
-        let (secrets, pair) = SecretPair::derive::<S>(&random[0], &random[1], share);
+        let (secrets, pair) = SecretPair::derive::<S>(&random[0], &random[1], share).unwrap();
         let expected = [scalar::<S>(signer, "hiding_nonce"), scalar::<S>(signer, "binding_nonce")];
         assert_eq!(secrets.encoded(), expected.map(|nonce| nonce.expose_secret().encode()));
         let encoded: Vec<_> = pair.encoded().map(<[u8]>::to_vec).collect();
@@ -131,14 +131,12 @@ fn a45_published_vectors_with_all_intermediate_values() {
 /// RFC 9591 leaves a group commitment of the identity undefined; nobody signs under it.
 fn cancelling_commitments<S: Suite>() {
     let secret = SecretScalar::<S::Group>::new(Scalar::from_u64(7));
-    let (_, one) = SecretPair::derive::<S>(&[1; 32], &[2; 32], &secret);
+    let (_, one) = SecretPair::derive::<S>(&[1; 32], &[2; 32], &secret).unwrap();
     let key = OutputKey::unchanged(secret.mul_base(), secret.mul_base().encode());
     let identity = Point::identity();
     let nothing = CommitmentPair::<S>::raw(identity, identity, one);
-    assert!(
-        BoundCommitments::new_vartime(key, [(index(1), nothing), (index(2), nothing)], b"")
-            .is_none()
-    );
+    let bound = BoundCommitments::new_vartime(key, [(index(1), nothing), (index(2), nothing)], b"");
+    assert_eq!(bound.err(), Some(crate::Abort::unattributed(crate::Fault::IdentityResult).into()));
 }
 
 #[test]

@@ -400,7 +400,7 @@ where
     reader.finish("statement")?;
 
     let session = BoundCommitments::new_vartime(tweaked(key, tweak)?, pairs, message)
-        .ok_or(EvidenceError::NotProven("the commitments cancel out"))?;
+        .map_err(|_| EvidenceError::NotProven("the commitments cancel out"))?;
     let share = match Scalar::decode("z", envelope.body()) {
         Ok(share) => share,
         Err(error) => return Ok(Err(error)),

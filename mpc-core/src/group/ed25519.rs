@@ -20,18 +20,6 @@ impl Group for Ed25519 {
     const NAME: &'static str = "ed25519";
 }
 
-/// Returns whether this is the canonical encoding of its point: y is below the field prime, and the
-/// sign bit is clear if x is 0, that is if y is 1 or -1 (RFC 8032, section 5.1.3).
-fn is_canonical(bytes: &[u8; 32]) -> bool {
-    let [first, middle @ .., last] = bytes;
-    let (y_top, sign) = (last & 0x7F, last & 0x80);
-    // The prime 2^255 - 19 is ED FF .. FF 7F in little-endian bytes.
-    let below_prime = !(*first >= 0xED && middle.iter().all(|byte| *byte == 0xFF) && y_top == 0x7F);
-    let one = *first == 1 && middle.iter().all(|byte| *byte == 0) && y_top == 0;
-    let minus_one = *first == 0xEC && middle.iter().all(|byte| *byte == 0xFF) && y_top == 0x7F;
-    below_prime && !(sign != 0 && (one || minus_one))
-}
-
 impl Curve for Ed25519 {
     type Scalar = DalekScalar;
     type Point = EdwardsPoint;
@@ -96,10 +84,10 @@ impl Curve for Ed25519 {
 
     fn point_decode(bytes: &[u8]) -> Result<EdwardsPoint, Problem> {
         let compressed = CompressedEdwardsY::from_slice(bytes).map_err(|_| Problem::Length)?;
-        let point = compressed.decompress().ok_or(Problem::NotOnCurve)?;
-        if !is_canonical(compressed.as_bytes()) {
-            return Err(Problem::NotCanonical);
-        }
+        let Some(point) = compressed.decompress_rfc8032() else {
+            let is_on_curve = compressed.decompress().is_some();
+            return Err(if is_on_curve { Problem::NotCanonical } else { Problem::NotOnCurve });
+        };
         if subgroup::contains(compressed.as_bytes()) { Ok(point) } else { Err(Problem::Torsion) }
     }
 
@@ -199,7 +187,8 @@ mod tests {
                 (bytes[0], bytes[31]) = (first, top | sign);
                 if let Some(point) = CompressedEdwardsY(bytes).decompress() {
                     let expected = point.compress().to_bytes() == bytes;
-                    assert_eq!(is_canonical(&bytes), expected, "{bytes:?}");
+                    let is_refused = Ed25519::point_decode(&bytes) == Err(Problem::NotCanonical);
+                    assert_eq!(!is_refused, expected, "{bytes:?}");
                     seen[usize::from(expected)] += 1;
                 }
             }

@@ -41,8 +41,8 @@ impl Sharing {
     /// its own key record therefore notices a stale share only after it has sent messages, as
     /// [`crate::Fault::RequestMismatch`] or [`crate::Rejection::WrongSession`]. To fail early, send
     /// the three fields with each request and call this before [`crate::ecdsa::open`],
-    /// [`crate::ecdsa::Fused::start`], [`crate::frost::sign`] or
-    /// [`crate::reshare::Resharing::start`]. The pool entry or nonces then stay unused.
+    /// [`crate::frost::sign`] or [`crate::reshare::Resharing::start`]. The pool entry or nonces
+    /// then stay unused.
     ///
     /// # Security
     /// `remote` is an unverified claim. Only a certificate justifies replacing or erasing a share.

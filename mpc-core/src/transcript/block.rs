@@ -23,7 +23,6 @@
 
 #[cfg(all(feature = "simd", any(target_arch = "x86_64", target_feature = "simd128")))]
 mod lanes;
-pub(super) mod stream;
 
 use sha2::block_api::compress256;
 use zeroize::{Zeroize, ZeroizeOnDrop};

@@ -3,8 +3,14 @@
 //! Their encodings are theirs: use these only to build the functions of such a suite, never for a
 //! statement of our own.
 
+use core::num::NonZero;
+
+use hash2curve::{ExpandMsg, ExpandMsgXmd, Expander as _};
 use hmac::{Hmac, KeyInit, Mac};
+use sha2::digest::consts::U16 as SecurityBytes;
 use sha2::{Digest, Sha256, Sha512};
+
+use crate::Error;
 
 /// SHA-256 of the concatenation of `parts`.
 #[must_use]
@@ -46,42 +52,21 @@ pub fn bip340_tagged(tag: &str, parts: &[&[u8]]) -> [u8; 32] {
     parts.iter().fold(start, |hash, part| hash.chain_update(part)).finalize().into()
 }
 
-/// `expand_message_xmd` of RFC 9380, section 5.3.1, with SHA-256, for 48 bytes (one field element
-/// of 256 bits).
+/// Fills `out` by `expand_message_xmd` of RFC 9380, section 5.3.1, with SHA-256.
 ///
-/// The message is the concatenation of `parts`, the domain separation tag that of `dst`, at most
-/// 255 bytes.
-#[must_use]
-pub(crate) fn expand_message_xmd_sha256_48(parts: &[&[u8]], dst: &[&[u8]]) -> [u8; 48] {
-    let dst: Vec<u8> = dst.concat();
-    let dst_len = [u8::try_from(dst.len()).unwrap_or(u8::MAX)];
-    let first = parts
-        .iter()
-        .fold(Sha256::new().chain_update([0; 64]), |hash, part| hash.chain_update(part))
-        .chain_update([0, 48, 0])
-        .chain_update(&dst)
-        .chain_update(dst_len)
-        .finalize();
-
-    let one = Sha256::new()
-        .chain_update(first)
-        .chain_update([1])
-        .chain_update(&dst)
-        .chain_update(dst_len)
-        .finalize();
-
-    let mut mixed = [0; 32];
-    mixed.iter_mut().zip(first.iter().zip(&one)).for_each(|(out, (a, b))| *out = a ^ b);
-    let two = Sha256::new()
-        .chain_update(mixed)
-        .chain_update([2])
-        .chain_update(&dst)
-        .chain_update(dst_len)
-        .finalize();
-
-    let mut out = [0; 48];
-    out.iter_mut().zip(one.iter().chain(&two)).for_each(|(out, byte)| *out = *byte);
-    out
+/// The message is the concatenation of `parts`, and the domain separation tag that of `dst`.
+pub(crate) fn expand_message_xmd(
+    parts: &[&[u8]],
+    dst: &[&[u8]],
+    out: &mut [u8],
+) -> Result<(), Error> {
+    const INVALID: Error = Error::Unreachable("a hash has no domain, or an unsupported length");
+    let length = u16::try_from(out.len()).ok().and_then(NonZero::new).ok_or(INVALID)?;
+    <ExpandMsgXmd<Sha256> as ExpandMsg<SecurityBytes>>::expand_message(parts, dst, length)
+        .map_err(|_| INVALID)?
+        .fill_bytes(out)
+        .map_err(|_| INVALID)?;
+    Ok(())
 }
 
 #[cfg(test)]
@@ -97,9 +82,5 @@ mod tests {
     #[test]
     fn parts_are_concatenated() {
         assert_eq!(sha512(&[b"ab", b"c"]), sha512(&[b"a", b"bc"]));
-        assert_eq!(
-            expand_message_xmd_sha256_48(&[b"ab"], &[b"QU"]),
-            expand_message_xmd_sha256_48(&[b"a", b"b"], &[b"Q", b"U"])
-        );
     }
 }

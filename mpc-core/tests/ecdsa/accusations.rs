@@ -1,6 +1,7 @@
 //! No honest signer is blamed, whatever context an accuser invents for its messages; and evidence
 //! that a node calls transferable convinces any verifier.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -198,7 +199,7 @@ fn transferable_evidence_always_verifies() {
     );
     let (_, error) = failed.unwrap_err();
     let Error::Aborted(abort) = error else { panic!("{error}") };
-    assert!(matches!(abort.fault, Fault::Malformed { .. }));
+    assert_matches!(abort.fault, Fault::Malformed { .. });
     assert_eq!(abort.culprits, [(cheater, Strength::Local)]);
     assert_eq!(abort.evidence, None);
 }

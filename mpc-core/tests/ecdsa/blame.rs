@@ -1,6 +1,7 @@
 //! The blame round: a signer that corrupts a signature while passing every other check is
 //! identified with evidence, and no other signer is.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::ecdsa::blame::{Verdict, blame};
@@ -234,7 +235,7 @@ fn every_changed_field_of_an_explanation_blames_only_its_author() {
             });
             let verdict = run.blame(&changed).unwrap();
             let [abort] = &verdict.guilty[..] else { panic!("one is guilty") };
-            assert!(matches!(abort.fault, Fault::Malformed { .. }), "{}", abort.fault);
+            assert_matches!(abort.fault, Fault::Malformed { .. }, "{}", abort.fault);
             run.blamed(&verdict, run.node(1), &abort.fault.clone());
         }
     }
@@ -243,7 +244,7 @@ fn every_changed_field_of_an_explanation_blames_only_its_author() {
         changed[1] = rewrite(&run.signers, &explanations[1], |body| body.truncate(cut));
         let verdict = run.blame(&changed).unwrap();
         let fault = verdict.guilty[0].fault.clone();
-        assert!(matches!(fault, Fault::Malformed { .. }));
+        assert_matches!(fault, Fault::Malformed { .. });
         run.blamed(&verdict, run.node(1), &fault);
     }
 }
@@ -282,7 +283,7 @@ fn a_missing_or_unrelated_explanation_leaves_the_signer_unexplained() {
     // Nobody else can explain in its name.
     let mut forged = explanations[1].clone();
     *forged.last_mut().unwrap() ^= 1;
-    assert!(matches!(run.blame(&[forged]), Err(Error::Rejected(_))));
+    assert_matches!(run.blame(&[forged]), Err(Error::Rejected(_)));
 }
 
 #[test]
@@ -322,8 +323,9 @@ fn evidence_with_forged_public_inputs_blames_nobody() {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
         let refused = evidence::verify(roster, &changed);
-        assert!(
-            matches!(refused, Err(EvidenceError::NotProven(_) | EvidenceError::Malformed(_))),
+        assert_matches!(
+            refused,
+            Err(EvidenceError::NotProven(_) | EvidenceError::Malformed(_)),
             "byte {at}: {refused:?}"
         );
     }

@@ -1,6 +1,7 @@
 //! Edge cases of signing: unusual messages and digests, low `s`, key recovery, and invalid
 //! requests.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::ecdsa::{Payload, SigningRequest};
@@ -137,11 +138,11 @@ fn a39_exactly_the_threshold_signs_and_only_members() {
         SigningRequest::new(&signers.public, set, &root(), &Payload::Sha256(b"m"), id).unwrap_err()
     };
     for set in [vec![], vec![1], vec![1, 2], vec![1, 2, 3, 4], vec![1, 2, 3, 4, 5]] {
-        assert!(matches!(refused(&signers.set(&set)), Misuse::InvalidSigners(_)), "{set:?}");
+        assert_matches!(refused(&signers.set(&set)), Misuse::InvalidSigners(_), "{set:?}");
     }
     let mut set = signers.set(&[1, 2]);
     set.insert(outsider);
-    assert!(matches!(refused(&set), Misuse::InvalidSigners(_)));
+    assert_matches!(refused(&set), Misuse::InvalidSigners(_));
 }
 
 #[test]
@@ -152,7 +153,7 @@ fn a42_a_long_message_is_refused_before_it_is_hashed() {
     let payload = Payload::Keccak256(&message);
     let error = SigningRequest::new(&signers.public, &signers.set(&[1, 2]), &root(), &payload, id)
         .unwrap_err();
-    assert!(matches!(error, Misuse::InvalidRequest(_)));
+    assert_matches!(error, Misuse::InvalidRequest(_));
 }
 
 #[test]
@@ -163,7 +164,7 @@ fn a34_an_entry_serves_its_own_signers_only() {
     let me = signers.committee.node(1);
     let mut entries = signers.preprocess(&here, 1);
     let error = signers.open(&me, entries.remove(&me).unwrap(), &request, &mut rng(1)).unwrap_err();
-    assert!(matches!(error, Error::Misuse(Misuse::InvalidSigners(_))), "{error:?}");
+    assert_matches!(error, Error::Misuse(Misuse::InvalidSigners(_)));
 
     // Nor does it serve another node of the set, or a share of another key.
     let request = signers.request(&here, &root(), &Payload::Sha256(b"m"));

@@ -1,5 +1,6 @@
 //! ECDSA key generation: creation and reuse of pair setups, and signing with them.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -315,7 +316,7 @@ fn a24_an_invalid_point_in_a_reply_blames_its_sender() {
         match run.error(1) {
             // Half of all byte strings are not valid points.
             Error::Aborted(abort) if !abort.culprits.is_empty() => {
-                assert!(matches!(abort.fault, Fault::Malformed { message: Kind::DkgReply, .. }));
+                assert_matches!(abort.fault, Fault::Malformed { message: Kind::DkgReply, .. });
                 assert_eq!(abort.culprits, [(two, Strength::Local)]);
                 found += 1;
             }

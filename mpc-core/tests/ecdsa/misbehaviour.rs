@@ -1,6 +1,7 @@
 //! Every field of every message is corrupted by its author; the tests check who notices, who is
 //! blamed and which setup is poisoned. A relay or third party can cause none of this.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::ecdsa::{self, Payload, PoolEntry, SigningRequest};
@@ -531,7 +532,7 @@ fn a32_a40_a41_signers_of_different_requests_abort_without_blame() {
         assert_ne!(other_sharing.name(), stage.request.name());
         let (node, entry) = stage.signers.preprocess(&stage.set, 1).pop_first().unwrap();
         let stale = stage.signers.open(&node, entry, &other_sharing, &mut rng(1));
-        assert!(matches!(stale, Err(Error::Misuse(quorate_core::Misuse::SharingMismatch { .. }))));
+        assert_matches!(stale, Err(Error::Misuse(quorate_core::Misuse::SharingMismatch { .. })));
         for request in [other_message, other_hash, other_path] {
             assert_ne!(request.name(), stage.request.name());
             let entries = stage.signers.preprocess(&stage.set, 1);
@@ -548,7 +549,7 @@ fn a32_a40_a41_signers_of_different_requests_abort_without_blame() {
                 let identity = stage.signers.committee.identity_of(&node);
                 let error = state.respond(roster, identity, &openings).unwrap_err();
                 let (fault, outcome) = fault(&error);
-                assert!(matches!(fault, Fault::RequestMismatch { .. }), "{fault:?}");
+                assert_matches!(fault, Fault::RequestMismatch { .. });
                 assert_eq!(outcome, Outcome::Nobody);
             }
         }
@@ -632,7 +633,7 @@ fn a36_responses_of_two_signatures_do_not_mix() {
         (openings, &vec![responses[0].clone(), other_responses[1].clone()]),
     ] {
         let error = combine(openings, responses).unwrap_err();
-        assert!(matches!(fault(&error).0, Fault::RequestMismatch { .. }));
+        assert_matches!(fault(&error).0, Fault::RequestMismatch { .. });
     }
     // Too few, twice the same, and a message of another kind.
     for responses in [
@@ -641,7 +642,7 @@ fn a36_responses_of_two_signatures_do_not_mix() {
         openings.clone(),
     ] {
         let error = combine(openings, &responses).unwrap_err();
-        assert!(matches!(error, Error::Misuse(_) | Error::Rejected(_)), "{error:?}");
+        assert_matches!(error, Error::Misuse(_) | Error::Rejected(_));
     }
 }
 

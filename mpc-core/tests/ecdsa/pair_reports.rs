@@ -1,6 +1,7 @@
 //! A failed pair setup names the pair at every honest participant, and a false report does no more
 //! than that.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -512,7 +513,7 @@ fn an_invalid_report_is_rejected() {
         }
         for (at, flight) in invalid.into_iter().enumerate() {
             let result = run.stage.deliver(flight);
-            assert!(matches!(result, Err(Error::Rejected(_))), "{at}: {result:?}");
+            assert_matches!(result, Err(Error::Rejected(_)), "{at}: {result:?}");
         }
         run.stage.network.extend(votes);
         run.deliver(unchanged);

@@ -4,6 +4,7 @@
 //! Faults in broadcasts are proven by evidence; faults in direct messages blame nobody for more
 //! than the bytes show, and nothing is poisoned.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -371,7 +372,7 @@ fn different_pair_ids_abort_without_a_certificate() {
         vec![flight]
     });
     assert_eq!(abort(&run, 1).fault, Fault::StalePair { peer: cheat });
-    assert!(matches!(abort(&run, 2).fault, Fault::PairsDiffer { .. }));
+    assert_matches!(abort(&run, 2).fault, Fault::PairsDiffer { .. });
     assert!((1..3).all(|index| abort(&run, index).culprits.is_empty()));
     assert!((1..3).all(|index| stored_a_share(&run, index)));
     let assembled = DkgCertificate::from_parts(&run.committee.roster, parts.values());

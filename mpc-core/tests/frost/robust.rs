@@ -1,5 +1,6 @@
 //! ROAST: signatures despite unresponsive and malicious signers.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
@@ -244,7 +245,7 @@ fn a_signer_that_wakes_up_completes_its_old_attempt() {
     assert_eq!(coordinator.on_silence(index(2)).unwrap_err(), Error::TimedOut { missing });
     assert!(coordinator.on_share(index(2), *attempt, share(&mut nonces, 2)).unwrap().is_empty());
     let done = coordinator.on_share(index(1), *attempt, share(&mut nonces, 1)).unwrap();
-    assert!(matches!(done.as_slice(), [Action::Done(signature)] if accepts(package, signature)));
+    assert_matches!(done.as_slice(), [Action::Done(signature)] if accepts(package, signature));
     assert_eq!(coordinator.attempts(), 1);
 }
 
@@ -301,10 +302,10 @@ fn a49_late_repeated_and_foreign_inputs_change_nothing() {
         refused(coordinator.on_share(index(1), *attempt, second)),
         Rejection::WrongSession.into()
     );
-    assert!(matches!(
+    assert_matches!(
         coordinator.on_share(index(2), *attempt, second).unwrap().as_slice(),
         [Action::Done(_)]
-    ));
+    );
 
     let (_, fresh) = committee.commit(&[3], 8);
     assert_eq!(
@@ -365,7 +366,7 @@ fn a_commitment_on_another_curve_does_not_affect_other_signers() {
         let asked = coordinator.on_commitment(signer, commitments[&signer]);
         actions.extend(asked.unwrap());
     }
-    assert!(matches!(actions[..], [Action::Ask { .. }]), "{actions:?}");
+    assert_matches!(actions[..], [Action::Ask { .. }], "{actions:?}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Signed commitments and shares: every corruption of every field, and the resulting evidence.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use curve25519_dalek::constants::EIGHT_TORSION;
@@ -649,6 +650,6 @@ fn a_share_with_another_round_number_is_refused() {
         let identity = &signing.committee.identities[&index(1)];
         let other = Envelope::seal(identity, &header, envelope.body());
         assert!(signing.open(&sealed).is_ok());
-        assert!(matches!(signing.open(&other), Err(Error::Rejected(_))));
+        assert_matches!(signing.open(&other), Err(Error::Rejected(_)));
     }
 }

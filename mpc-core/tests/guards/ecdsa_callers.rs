@@ -1,13 +1,13 @@
 //! The ECDSA checks of the local caller's arguments, which no message of a peer reaches.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_core::ecdsa::preprocess::recheck;
-use quorate_core::ecdsa::{Fused, Opened, Payload, Preprocessing, Setup, SigningRequest, combine};
+use quorate_core::ecdsa::{Opened, Payload, Preprocessing, Setup, SigningRequest, combine};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{NodeId, PoolId, Purpose, SessionId};
-use quorate_core::keys::KeyShare;
 use quorate_core::testing::{Committee, Signers, TIMEOUT_MS, rng};
 use quorate_core::{Error, Fault, Misuse, Rejection};
 
@@ -45,20 +45,8 @@ fn preprocessing_refuses_each_defect_of_its_setup() {
     let with_unknown_signers = Setup { roster: Committee::new(3, 2).roster, ..setup(&[1, 2]) };
     let without_a_pair = Setup { pairs: setup(&[1, 2]).pairs, ..setup(&[1, 2, 3]) };
     for setup in [alone, with_unknown_signers, without_a_pair] {
-        assert!(matches!(refusal(setup, 1), Some(Error::Misuse(Misuse::InvalidSigners(_)))));
+        assert_matches!(refusal(setup, 1), Some(Error::Misuse(Misuse::InvalidSigners(_))));
     }
-}
-
-#[test]
-fn a_fused_run_needs_a_request_for_its_signers() {
-    let signers = Signers::deal(Purpose::Ecdsa, 2, 3, 1);
-    let me = signers.committee.node(1);
-    let setup = signers.setup(&signers.set(&[1, 2]), me, POOL);
-    let request = request(&signers, &signers.set(&[1, 3]));
-    let share = KeyShare::dangerous_from_bytes(&signers.share(&me).dangerous_to_bytes()).unwrap();
-    let identity = Arc::clone(signers.committee.identity(1));
-    let started = Fused::start(setup, request, share.into(), identity, &mut rng(1), 0, TIMEOUT_MS);
-    assert!(matches!(started, Err(Error::Misuse(Misuse::InvalidSigners(_)))));
 }
 
 #[test]

@@ -1,16 +1,16 @@
-//! Sender checks, duplicates, deadlines and termination of the two ECDSA sessions.
+//! Sender checks, duplicates, deadlines and termination of ECDSA's preprocessing.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::ecdsa::preprocess::recheck;
-use quorate_core::ecdsa::{Fused, Payload, Preprocessing, SigningRequest};
+use quorate_core::ecdsa::{Payload, Preprocessing, SigningRequest};
 use quorate_core::envelope::Kind::{self, EcdsaCommit, EcdsaExtend, EcdsaMultiply};
 use quorate_core::envelope::{Envelope, sign_drafts};
 use quorate_core::group::{Scalar, Secp256k1};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{PoolId, Purpose, RequestId};
-use quorate_core::keys::KeyShare;
 use quorate_core::session::{Inbound, Session};
 use quorate_core::testing::{Flight, Script, Signers, Stage, TIMEOUT_MS, bytes, rng, unhedged};
 use quorate_core::{Error, Fault, Misuse, Rejection, polynomial};
@@ -37,23 +37,8 @@ fn preprocessing(signers: &Signers) -> Stage<Preprocessing> {
     stage
 }
 
-fn fused(signers: &Signers) -> Stage<Fused> {
-    let (set, rng) = (signers.set(&[1, 2]), &mut rng(1));
-    let mut stage = Stage::new(set.clone());
-    for me in &set {
-        let request = signers.request(&set, &DerivationPath::default(), &Payload::Sha256(b"m"));
-        let share = KeyShare::dangerous_from_bytes(&signers.share(me).dangerous_to_bytes());
-        let (setup, share) = (signers.setup(&set, *me, POOL), Arc::new(share.unwrap()));
-        let identity = Arc::clone(signers.committee.identity_of(me));
-        let (run, step) =
-            Fused::start(setup, request, share, identity, rng, 0, TIMEOUT_MS).unwrap();
-        stage.enter(*me, run, step);
-    }
-    stage
-}
-
 /// Runs the stage to its end and returns the messages that member 1 received.
-fn received(signers: &Signers, stage: &mut Stage<impl Session>) -> BTreeMap<Kind, Flight> {
+fn received(signers: &Signers, stage: &mut Stage<Preprocessing>) -> BTreeMap<Kind, Flight> {
     let mut received = BTreeMap::new();
     stage.run_with(|flight| {
         if flight.to == signers.committee.node(1) {
@@ -64,10 +49,11 @@ fn received(signers: &Signers, stage: &mut Stage<impl Session>) -> BTreeMap<Kind
     received
 }
 
-fn hears_its_peer_only<S: Session>(start: fn(&Signers) -> Stage<S>) {
+#[test]
+fn preprocessing_accepts_messages_only_from_its_peer() {
     let signers = signers();
-    let (committee, mut stage) = (&signers.committee, start(&signers));
-    for (kind, flight) in received(&signers, &mut start(&signers)) {
+    let (committee, mut stage) = (&signers.committee, preprocessing(&signers));
+    for (kind, flight) in received(&signers, &mut preprocessing(&signers)) {
         for (author, channel) in [(2, 3), (3, 2), (3, 3), (1, 1)] {
             let bytes = committee.reseal(&flight.bytes, |header, _| {
                 header.from = committee.node(author);
@@ -84,35 +70,25 @@ fn hears_its_peer_only<S: Session>(start: fn(&Signers) -> Stage<S>) {
 }
 
 #[test]
-fn both_sessions_accept_messages_only_from_their_peer() {
-    hears_its_peer_only(preprocessing);
-    hears_its_peer_only(fused);
-}
-
-fn ends_once<S: Session>(start: fn(&Signers) -> Stage<S>) {
+fn preprocessing_times_out_at_its_deadline_and_keeps_its_result() {
     let signers = signers();
     let (me, from) = (signers.committee.node(1), signers.committee.node(2));
     let junk = || Inbound { from, bytes: vec![] };
     let timed_out = Some(Error::TimedOut { missing: [from].into() });
-    let [mut ticked, mut handled] = [(); 2].map(|()| start(&signers).sessions.remove(&me).unwrap());
+    let [mut ticked, mut handled] =
+        [(); 2].map(|()| preprocessing(&signers).sessions.remove(&me).unwrap());
     assert_eq!(ticked.deadline_ms(), Some(TIMEOUT_MS));
     assert_eq!(ticked.tick(TIMEOUT_MS - 1).err(), None);
     assert_eq!(ticked.tick(TIMEOUT_MS).err(), timed_out);
     assert_eq!(handled.handle(junk(), TIMEOUT_MS).err(), timed_out);
     assert_eq!(handled.handle(junk(), 0).err(), timed_out);
 
-    let mut stage = start(&signers);
+    let mut stage = preprocessing(&signers);
     stage.run();
     let finished = stage.sessions.get_mut(&me).unwrap();
     assert_eq!(finished.tick(TIMEOUT_MS).err(), None);
     assert_eq!(finished.handle(junk(), 0).err(), Some(Rejection::Finished.into()));
     assert_eq!(finished.waiting_for(), BTreeSet::new());
-}
-
-#[test]
-fn both_sessions_time_out_at_their_deadline_and_keep_their_result() {
-    ends_once(preprocessing);
-    ends_once(fused);
 }
 
 #[test]
@@ -181,7 +157,7 @@ fn preprocessing_needs_the_setup_of_the_right_peer() {
         setup.pairs = [(filed_under, Arc::clone(signers.pair(&me, &other)))].into();
         let identity = Arc::clone(signers.committee.identity(1));
         let started = Preprocessing::start(setup, identity, &mut rng(1), 0, TIMEOUT_MS);
-        assert!(matches!(started, Err(Error::Misuse(Misuse::InvalidSigners(_)))));
+        assert_matches!(started, Err(Error::Misuse(Misuse::InvalidSigners(_))));
     }
 }
 

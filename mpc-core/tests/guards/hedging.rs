@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quorate_core::ecdsa::{self, Fused, Payload, PoolEntry, Preprocessing, SigningRequest};
+use quorate_core::ecdsa::{self, Payload, PoolEntry, Preprocessing, SigningRequest};
 use quorate_core::envelope::Envelope;
 use quorate_core::frost::{self, Pool};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{NodeId, Params, PoolId, Purpose, SessionId};
 use quorate_core::identity::ExchangeKey;
-use quorate_core::keys::KeyShare;
 use quorate_core::rand_core::{CryptoRng, Rng as _};
 use quorate_core::testing::{Script, Signers, Stage, TIMEOUT_MS, rng, unhedged};
 use quorate_core::transcript::{self, Tag};
@@ -119,27 +118,6 @@ fn preprocessing_draws_from_the_specified_stream() {
     hedged.run();
     replayed.run();
     assert_eq!(openings(&signers, hedged, b"m"), openings(&signers, replayed, b"m"));
-}
-
-#[test]
-fn fused_nonces_differ_by_pool_id_and_message() {
-    let signers = Signers::deal(Purpose::Ecdsa, 2, 2, 1);
-    let set = signers.set(&[1, 2]);
-    assert_distinct([(1, b"a"), (2, b"a"), (1, b"b")].map(|(pool, message)| {
-        let mut stage = Stage::new(set.clone());
-        for me in &set {
-            let setup = signers.setup(&set, *me, PoolId::from_bytes([pool; 32]));
-            let share = KeyShare::dangerous_from_bytes(&signers.share(me).dangerous_to_bytes());
-            let (request, share) = (request(&signers, &set, message), Arc::new(share.unwrap()));
-            let (identity, rng) = (signers.committee.identity_of(me), &mut repeating());
-            let started = Fused::start(setup, request, share, Arc::clone(identity), rng, 0, 1);
-            let (run, step) = started.unwrap();
-            stage.enter(*me, run, step);
-        }
-        stage.run();
-        let (_, signature) = stage.results.pop_first().unwrap();
-        signature.unwrap().to_bytes()[..32].to_vec()
-    }));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Pair setups that a ceremony reuses or creates.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -54,7 +55,7 @@ fn a_setup_of_another_peer_or_generation_is_not_taken() {
         };
         let identity = Arc::clone(committee.identity(1));
         let started = KeyGeneration::start(setup, identity, &mut rng(1), 0, TIMEOUT_MS);
-        assert!(matches!(started, Err(Error::Misuse(Misuse::InvalidRoster(_)))));
+        assert_matches!(started, Err(Error::Misuse(Misuse::InvalidRoster(_))));
     }
 }
 

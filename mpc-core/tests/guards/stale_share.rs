@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_core::ecdsa::{self, Fused, Payload};
+use quorate_core::ecdsa::{self, Payload};
 use quorate_core::frost::{self, Package, Tweak};
 use quorate_core::group::Secp256k1;
 use quorate_core::hd::DerivationPath;
-use quorate_core::id::{Attempt, Epoch, NodeId, PoolId, Purpose, RequestId, SharingId};
+use quorate_core::id::{Attempt, Epoch, NodeId, Purpose, RequestId, SharingId};
 use quorate_core::keys::{KeyFacts, KeyShare, PublicKeyPackage};
 use quorate_core::lineage::Sharing;
 use quorate_core::reshare::{self, Proposal, Resharing};
@@ -88,17 +88,6 @@ fn ecdsa_opening_names_both_sharings() {
     let (entry, request) = (entries.remove(&member.me).unwrap(), member.ecdsa_request());
     let (share, identity) = (&member.share, signers.committee.identity(1));
     member.assert_refused(ecdsa::open(entry, share, request, identity, &mut rng(1)));
-}
-
-#[test]
-fn fused_signing_names_both_sharings_at_the_start() {
-    let member = StaleMember::new(Purpose::Ecdsa);
-    let (signers, pool) = (&member.signers, PoolId::from_bytes([1; 32]));
-    let setup = signers.setup(&signers.set(&[1, 2]), member.me, pool);
-    let (request, share) = (member.ecdsa_request(), Arc::clone(&member.share));
-    let identity = Arc::clone(signers.committee.identity_of(&member.me));
-    let started = Fused::start(setup, request, share, identity, &mut rng(1), 0, 1);
-    member.assert_refused(started);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Once an extension check has failed, no later check under that pair setup gives a result.
 
+use std::assert_matches;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -90,7 +91,7 @@ fn open_runs_end_alike_after_a_failed_check_whether_or_not_theirs_would_pass() {
     assert_eq!(first.check().unwrap().send.len(), 1);
     assert!(is_failed_check(&failing.check()));
     let [valid, invalid] = [valid, invalid].map(|run| run.check().map(|it| it.send.len()));
-    assert!(matches!(valid, Err(Error::Misuse(Misuse::InvalidSigners(_)))), "{valid:?}");
+    assert_matches!(valid, Err(Error::Misuse(Misuse::InvalidSigners(_))));
     assert_eq!(valid, invalid);
 }
 
@@ -102,7 +103,7 @@ fn a_failed_recheck_ends_open_runs_and_later_rechecks() {
     victim.recheck(&valid).unwrap();
     assert!(is_failed_check(&victim.recheck(&invalid)));
     assert!(is_failed_check(&victim.recheck(&valid)));
-    assert!(matches!(valid.check(), Err(Error::Misuse(_))));
+    assert_matches!(valid.check(), Err(Error::Misuse(_)));
 }
 
 #[test]
@@ -129,7 +130,7 @@ fn drive_sends_nothing_after_a_check_of_another_run_has_failed() {
     };
     let result = cluster.run(&[0], run).remove(0);
     assert_eq!(cluster.network.borrow().sent.len(), 1);
-    assert!(matches!(result, Err(DriveError::Protocol(Error::Misuse(_)))));
+    assert_matches!(result, Err(DriveError::Protocol(Error::Misuse(_))));
 }
 
 impl SharedStore for MemoryStore {
@@ -192,7 +193,7 @@ fn a_party_answers_no_check_after_another_handle_has_failed_one() {
         }
     }));
     let result = sign_on(&honest);
-    assert!(matches!(result, Err(PartyError::Store(error)) if StaleHandle::is_cause_of(&error)));
+    assert_matches!(result, Err(PartyError::Store(error)) if StaleHandle::is_cause_of(&error));
     assert!(honest.sent(0, "SIG/P2").is_empty());
 }
 

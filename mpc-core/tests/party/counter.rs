@@ -1,5 +1,6 @@
 //! No FROST session repeats when the generator does. A session's id determines its nonces then.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -53,11 +54,11 @@ fn nothing_is_sent_unless_the_start_is_stored() {
 
     for applied in [false, true] {
         cluster.crashes[0].replace(Some(Crash { write: 0, applied }));
-        assert!(matches!(sign_alone(), Err(PartyError::Store(_))));
+        assert_matches!(sign_alone(), Err(PartyError::Store(_)));
     }
     for record in [&[1][..], &[1, 255, 255, 255, 255, 255, 255, 255, 255]] {
         fs::write(cluster.path(0).join("starts"), record).unwrap();
-        assert!(matches!(sign_alone(), Err(PartyError::CorruptRecord { .. })));
+        assert_matches!(sign_alone(), Err(PartyError::CorruptRecord { .. }));
     }
     assert!(cluster.network.borrow().sent.is_empty());
 }

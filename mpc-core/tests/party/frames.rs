@@ -1,5 +1,7 @@
 //! Repeated and withheld frames, declines and flushes.
 
+use std::assert_matches;
+
 use quorate_core::ecdsa::Payload;
 use quorate_core::envelope::Kind;
 use quorate_core::frost::{SigningRequest, Tweak};
@@ -66,7 +68,7 @@ fn an_error_says_whether_the_peer_may_have_the_signature() {
             let results = cluster
                 .call(BOTH, async |party| sign_tracked(party, purpose, &signers, b"a").await);
             let error = results[0].as_ref().unwrap_err();
-            assert!(matches!(error.cause, PartyError::Protocol(Error::TimedOut { .. })));
+            assert_matches!(error.cause, PartyError::Protocol(Error::TimedOut { .. }));
             assert_eq!((error.share_released, results[1].is_ok()), (is_released, is_released));
             assert_eq!(error.to_string().contains("may have the signature"), is_released);
         }
@@ -106,7 +108,7 @@ fn a_decline_skips_an_abandoned_call() {
         1 => cluster.open(1).sync(KEY).await.map(drop),
         _ => server.take().unwrap().decline(KEY, cluster.id(1), 7).await,
     });
-    assert!(matches!(results[..], [Err(PartyError::Declined { .. }), Ok(())]));
+    assert_matches!(results[..], [Err(PartyError::Declined { .. }), Ok(())]);
 }
 
 #[test]
@@ -138,7 +140,7 @@ fn other_arguments_end_both_calls_at_once_if_one_party_asks_for_that() {
             let party = cluster.open(node);
             let party = &mut if node == 0 { party.declining_mismatches() } else { party };
             let result = sign_tracked(party, key.purpose(), &signers, &node.to_be_bytes()).await;
-            assert!(matches!(result.unwrap_err().cause, PartyError::OperationMismatch(_)));
+            assert_matches!(result.unwrap_err().cause, PartyError::OperationMismatch(_));
             sign(party, KEY, &key, &signers).await.unwrap();
         });
     }

@@ -1,5 +1,7 @@
 //! The history from which a joining member learns its key.
 
+use std::assert_matches;
+
 use quorate_core::Error;
 use quorate_core::id::{Epoch, Purpose};
 use quorate_core::keys::PublicKeyPackage;
@@ -44,7 +46,7 @@ fn a_joining_member_takes_only_the_named_key_and_only_from_a_dealer() {
             cluster.inject(cluster.id(sender), JOINER, frame.clone());
             party.reshare(KEY, &spec(&key)).await.unwrap_err()
         });
-        assert!(matches!(errors[0], PartyError::Protocol(Error::TimedOut { .. })), "{case}");
+        assert_matches!(errors[0], PartyError::Protocol(Error::TimedOut { .. }), "{case}");
         let hello = cluster.network.borrow_mut().sent.pop().unwrap().bytes;
         let has_sharing = hello[body + 100] == 1;
         assert_eq!(has_sharing, case == "genuine", "{case}");

@@ -1,5 +1,7 @@
 //! `Party::sign_item`, verified by libsecp256k1 and dalek.
 
+use std::assert_matches;
+
 use bitcoin::hashes::Hash as _;
 use quorate_core::Error;
 use quorate_core::id::Purpose;
@@ -55,7 +57,7 @@ fn a_digest_or_another_scheme_is_refused_without_waiting_for_a_peer() {
         let item = Item::new(scheme, "m".parse().unwrap(), [7; 32]);
         assert!(item.check(&key).is_err());
         let error = now(cluster.open(0).sign_item(KEY, &cluster.ids(&[0, 1]), &item)).unwrap_err();
-        assert!(matches!(error.cause, PartyError::Protocol(Error::Misuse(_))), "{error}");
+        assert_matches!(error.cause, PartyError::Protocol(Error::Misuse(_)), "{error}");
         assert!(!error.share_released);
     }
 }

@@ -1,5 +1,7 @@
 //! Migration of third-party shares. `benches/peers` has the tests with `dkls23` and `cggmp24`.
 
+use std::assert_matches;
+
 use bitcoin::NetworkKind;
 use bitcoin::bip32::{ChildNumber, Xpriv, Xpub};
 use bitcoin::secp256k1::{Secp256k1, SecretKey};
@@ -226,14 +228,14 @@ fn a_key_migrates_once_and_its_name_returns_no_other_key() {
     let mut results = cluster.run(&[0, 1, 2], async |node| {
         cluster.open(node).migrate("second", &spec, old.shares.get(node)).await
     });
-    assert!(matches!(refusal(results.remove(0)), MigrationError::AlreadyMigrated(_)));
+    assert_matches!(refusal(results.remove(0)), MigrationError::AlreadyMigrated(_));
     assert_eq!(cluster.sent(0, "DKG/R1").len(), 1);
 
     let mut party = cluster.open(0);
     let generated = now(party.generate(KEY, old.purpose, &cluster.roster(BOTH), 2));
-    assert!(matches!(generated, Err(PartyError::NameTaken(_))));
+    assert_matches!(generated, Err(PartyError::NameTaken(_)));
     old.children = ChildKeys::None;
-    assert!(matches!(now(old.join(&cluster, BOTH, &mut party)), Err(PartyError::NameTaken(_))));
+    assert_matches!(now(old.join(&cluster, BOTH, &mut party)), Err(PartyError::NameTaken(_)));
 }
 
 #[test]
@@ -270,7 +272,7 @@ fn holders_deal_each_key_to_only_one_committee() {
     };
     deal(&OldKey::frost(2), &[2, 3]).unwrap();
     let again = refusal(deal(&OldKey::frost(2), &[4, 5]));
-    assert!(matches!(again, MigrationError::AlreadyMigrated(_)));
+    assert_matches!(again, MigrationError::AlreadyMigrated(_));
     deal(&OldKey::bip32(Purpose::Bip340).0, &[4, 5]).unwrap();
 }
 
@@ -281,6 +283,6 @@ fn a_migration_needs_at_least_two_holders_and_each_once() {
     for holders in [&[one][..], &[one, other, one]] {
         let (key, roster) = (&old.public_key, cluster.roster(BOTH));
         let spec = MigrationSpec::new(old.purpose, key, ChildKeys::None, holders, roster, 2);
-        assert!(matches!(spec, Err(PartyError::Protocol(Error::Misuse(_)))));
+        assert_matches!(spec, Err(PartyError::Protocol(Error::Misuse(_))));
     }
 }

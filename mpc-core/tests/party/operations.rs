@@ -1,5 +1,6 @@
 //! Operations, catch-up and refusals.
 
+use std::assert_matches;
 use std::fs;
 
 use quorate_core::frost::{SigningRequest, Tweak};
@@ -49,7 +50,7 @@ fn every_scheme_signs_before_and_after_a_change_of_committee() {
             assert_eq!(cluster.records(node, "share."), [""; 0]);
             let mut party = cluster.open(node);
             assert!(now(party.lineage(KEY)).unwrap().held().is_empty());
-            assert!(matches!(now(party.share(KEY)), Err(PartyError::NoShare(_))));
+            assert_matches!(now(party.share(KEY)), Err(PartyError::NoShare(_)));
             assert_eq!(now(party.roster(KEY)).unwrap(), cluster.roster(&[1, 3, 4]));
         }
     }
@@ -167,7 +168,7 @@ fn two_sharings_for_one_attempt_stop_the_key_and_erase_nothing() {
     let mut results = cluster.call(&[0, 2], async |party| sign(party, KEY, &first, &signers).await);
     results.push(now(sign(&mut cluster.open(2), KEY, &first, &signers)));
     for result in results {
-        assert!(matches!(result, Err(PartyError::Lineage(LineageRefusal::Conflict { .. }))));
+        assert_matches!(result, Err(PartyError::Lineage(LineageRefusal::Conflict { .. })));
     }
     assert_eq!(cluster.records(2, "share.").len(), 1);
     assert_eq!(cluster.records(2, "conflict."), ["conflict.wallet"]);
@@ -301,7 +302,7 @@ fn a_peer_cannot_use_up_the_attempts_of_an_epoch() {
         }
     }));
     for result in cluster.call(ALL, async |party| party.refresh(KEY, Epoch(1)).await) {
-        assert!(matches!(result, Err(PartyError::AttemptTooHigh(_))));
+        assert_matches!(result, Err(PartyError::AttemptTooHigh(_)));
     }
 }
 
@@ -319,7 +320,7 @@ fn refreshing_another_key_keeps_a_raised_attempt_margin() {
     }));
     cluster.agree(ALL, async |party| {
         let refused = party.refresh(KEY, Epoch(1)).await;
-        assert!(matches!(refused, Err(PartyError::AttemptTooHigh(_))));
+        assert_matches!(refused, Err(PartyError::AttemptTooHigh(_)));
         party.refresh("other", Epoch(1)).await?;
         party.refresh(KEY, Epoch(1)).await
     });
@@ -368,12 +369,13 @@ fn different_messages_and_absent_peers_are_named() {
         party.sign(KEY, &signers, &request).await.unwrap_err()
     };
     let errors = cluster.call(&[0, 1], sign_own_name);
-    assert!(matches!(errors[0], PartyError::OperationMismatch(peer) if peer == signers[1]));
+    assert_matches!(errors[0], PartyError::OperationMismatch(peer) if peer == signers[1]);
     assert!(cluster.sent(0, "FROST").is_empty());
     let errors = cluster.call(&[0], sign_own_name);
     let missing = [signers[1]].into();
-    assert!(
-        matches!(&errors[0], PartyError::Protocol(error) if *error == Error::TimedOut { missing })
+    assert_matches!(
+        &errors[0],
+        PartyError::Protocol(error) if *error == Error::TimedOut { missing }
     );
 }
 
@@ -384,27 +386,27 @@ fn wrong_arguments_are_refused() {
     let mut party = cluster.open(0);
     let mut generate = |name, purpose| now(party.generate(name, purpose, &roster, 2));
     assert_eq!(generate(KEY, Purpose::Ed25519).unwrap(), first);
-    assert!(matches!(generate(KEY, Purpose::Bip340), Err(PartyError::NameTaken(_))));
+    assert_matches!(generate(KEY, Purpose::Bip340), Err(PartyError::NameTaken(_)));
     for name in ["", "../x", "a.b", "A", &"x".repeat(65)] {
-        assert!(matches!(now(party.sync(name)), Err(PartyError::InvalidName)));
+        assert_matches!(now(party.sync(name)), Err(PartyError::InvalidName));
     }
-    assert!(matches!(now(party.sync("other")), Err(PartyError::UnknownKey(_))));
+    assert_matches!(now(party.sync("other")), Err(PartyError::UnknownKey(_)));
     for signers in [&ids[..1], &[ids[0], ids[0]], &ids[1..]] {
         let result = now(sign(&mut party, KEY, &first, signers));
         let Err(PartyError::Protocol(Error::Misuse(misuse))) = result else { panic!("{result:?}") };
-        assert!(matches!(misuse, Misuse::InvalidSigners(_) | Misuse::NotAMember));
+        assert_matches!(misuse, Misuse::InvalidSigners(_) | Misuse::NotAMember);
     }
     drop(party);
 
     let skipped = cluster.call(ALL, async |party| party.refresh(KEY, Epoch(2)).await);
-    assert!(matches!(skipped[0], Err(PartyError::EpochMismatch { .. })));
+    assert_matches!(skipped[0], Err(PartyError::EpochMismatch { .. }));
     refresh(&cluster, 1);
     let other = spec(&cluster, &first, &[0, 1], (3, ALL));
     let taken = now(cluster.open(0).reshare(KEY, &other));
-    assert!(matches!(taken, Err(PartyError::EpochMismatch { .. })));
+    assert_matches!(taken, Err(PartyError::EpochMismatch { .. }));
 
     now(cluster.load(0).1.put("key.wallet", b"\x01")).unwrap();
     let corrupt = now(cluster.open(0).sync(KEY));
-    assert!(matches!(corrupt, Err(PartyError::CorruptRecord { .. })));
+    assert_matches!(corrupt, Err(PartyError::CorruptRecord { .. }));
     assert_eq!(cluster.records(0, "share.").len(), 1);
 }

@@ -1,5 +1,6 @@
 //! Channels between two holders of a 2-of-3 key. Signatures are verified by libsecp256k1 and dalek.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -290,8 +291,8 @@ fn an_old_member_that_missed_a_replacement_catches_up_with_the_new_one() {
     let [old, new] = [0, 3].map(|node| cluster.id(node));
     let stale = signer(&mut cluster.open(0));
     let (_, hello) = signer(&mut cluster.open(3)).connect(old).unwrap();
-    assert!(matches!(stale.connect(new), Err(PairError::StaleSharing)));
-    assert!(matches!(stale.accept(new, &hello), Err(PairError::StaleSharing)));
+    assert_matches!(stale.connect(new), Err(PairError::StaleSharing));
+    assert_matches!(stale.accept(new, &hello), Err(PairError::StaleSharing));
 
     cluster.agree(&[0, 3], async |party| {
         let peer = if party.node_id() == old { new } else { old };
@@ -328,7 +329,7 @@ fn with_a_repeating_generator_no_two_channels_draw_the_same_values() {
     assert_eq!(start(), 20);
 
     cluster.crashes[0].replace(Some(Crash { write: 0, applied: true }));
-    assert!(matches!(now(cluster.open(0).pair_signer(KEY)), Err(PartyError::Store(_))));
+    assert_matches!(now(cluster.open(0).pair_signer(KEY)), Err(PartyError::Store(_)));
 }
 
 #[test]
@@ -352,10 +353,10 @@ fn a_failed_check_at_either_end_blocks_the_peer_at_once_and_after_a_restart() {
         });
         let Err(PairError::CheckFailed(failed)) = result else { panic!("{kind}: {result:?}") };
 
-        assert!(matches!(idle.sign(&items), Err(PairError::Blocked)));
-        assert!(matches!(signer(&mut party).connect(cheater), Err(PairError::Blocked)));
+        assert_matches!(idle.sign(&items), Err(PairError::Blocked));
+        assert_matches!(signer(&mut party).connect(cheater), Err(PairError::Blocked));
         let in_turn = now(sign(&mut party, KEY, &hosts.key, &hosts.cluster.ids(&[0, 1])));
-        assert!(matches!(in_turn, Err(PartyError::PeerBlocked(peer)) if peer == cheater));
+        assert_matches!(in_turn, Err(PartyError::PeerBlocked(peer)) if peer == cheater);
         round(hosts.connect(2, 0), &items, &items, &mut deliver).unwrap();
 
         now(failed.save(&mut party.into_parts().0)).unwrap();
@@ -389,7 +390,7 @@ fn a_member_that_missed_a_certificate_catches_up_with_one_peer() {
 
     let (_, hello) = signer(&mut cluster.open(0)).connect(cluster.id(1)).unwrap();
     let result = signer(&mut cluster.open(1)).accept(cluster.id(0), &hello);
-    assert!(matches!(result, Err(PairError::StaleSharing)));
+    assert_matches!(result, Err(PairError::StaleSharing));
 
     hosts.signers = cluster.run(&[0, 1], async |node| {
         let mut party = cluster.open(node);
@@ -412,18 +413,15 @@ fn only_a_usable_key_with_threshold_two_has_a_signer() {
     }
     let error = |name| now(cluster.open(0).pair_signer(name)).unwrap_err();
 
-    assert!(matches!(error(KEY), PartyError::Protocol(Error::Misuse(Misuse::InvalidRequest(_)))));
-    assert!(matches!(
-        error("three"),
-        PartyError::Protocol(Error::Misuse(Misuse::InvalidSigners(_)))
-    ));
-    assert!(matches!(error("missing"), PartyError::UnknownKey(_)));
+    assert_matches!(error(KEY), PartyError::Protocol(Error::Misuse(Misuse::InvalidRequest(_))));
+    assert_matches!(error("three"), PartyError::Protocol(Error::Misuse(Misuse::InvalidSigners(_))));
+    assert_matches!(error("missing"), PartyError::UnknownKey(_));
 
     now(cluster.load(0).1.put("wallet.device", &[1])).unwrap();
-    assert!(matches!(error("device"), PartyError::Wallet(_)));
+    assert_matches!(error("device"), PartyError::Wallet(_));
 
     cluster.agree(ALL, async |party| party.refresh("stopped", Epoch(1)).await);
     let certificate = now(cluster.open(0).lineage("stopped")).unwrap().chain()[0].encode();
     now(cluster.load(0).1.put("conflict.stopped", &certificate)).unwrap();
-    assert!(matches!(error("stopped"), PartyError::Lineage(_)));
+    assert_matches!(error("stopped"), PartyError::Lineage(_));
 }

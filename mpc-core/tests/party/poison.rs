@@ -1,5 +1,6 @@
 //! A failed check poisons the pair setup, whatever the caller or the disk does next.
 
+use std::assert_matches;
 use std::fs;
 use std::sync::Arc;
 
@@ -78,7 +79,7 @@ fn a_crash_before_the_poison_is_stored_does_not_hide_it() {
     cheat(&cluster, "SIG/P1P", 100);
     let (write, applied) = (2, false);
     cluster.crashes[0].replace(Some(Crash { write, applied }));
-    assert!(matches!(sign_with(&cluster, &key, 1), Err(PartyError::Store(_))));
+    assert_matches!(sign_with(&cluster, &key, 1), Err(PartyError::Store(_)));
     assert_eq!(cluster.records(0, "poison."), [""; 0]);
     assert!(is_blocked(&cluster, &sign_with(&cluster, &key, 1)));
     assert_eq!(cluster.records(0, "poison.").len(), 1);
@@ -92,14 +93,14 @@ fn a_corrupt_key_stops_no_other_and_its_repair_hides_no_failed_check() {
         .agree(&[0, 1], async |party| party.generate("other", Purpose::Ecdsa, &roster, 2).await);
     cheat(&cluster, "SIG/P1P", 100);
     cluster.crashes[0].replace(Some(Crash { write: 2, applied: false }));
-    assert!(matches!(sign_with(&cluster, &key, 1), Err(PartyError::Store(_))));
+    assert_matches!(sign_with(&cluster, &key, 1), Err(PartyError::Store(_)));
     cluster.network.borrow_mut().tamper = None;
 
     for record in ["key.wallet", &cluster.records(0, "share.wallet.")[0]] {
         let intact = now(cluster.load(0).1.get(record)).unwrap().unwrap();
         now(cluster.load(0).1.put(record, &[1])).unwrap();
         cluster.agree(&[0, 1], async |party| sign(party, "other", &other, &signers).await);
-        assert!(matches!(sign_with(&cluster, &key, 1), Err(PartyError::CorruptRecord { .. })));
+        assert_matches!(sign_with(&cluster, &key, 1), Err(PartyError::CorruptRecord { .. }));
         now(cluster.load(0).1.put(record, &intact)).unwrap();
     }
     assert!(is_blocked(&cluster, &sign_with(&cluster, &key, 1)));
@@ -117,7 +118,7 @@ fn a_poison_that_the_store_refused_is_written_before_a_retry() {
         let first = sign(party, KEY, &key, &signers).await;
         (first, sign(party, KEY, &key, &signers).await)
     });
-    assert!(matches!(results[0].0, Err(PartyError::Store(_))));
+    assert_matches!(results[0].0, Err(PartyError::Store(_)));
     assert!(is_blocked(&cluster, &results[0].1));
     assert_eq!(cluster.records(0, "poison.").len(), 1);
 }
@@ -156,9 +157,9 @@ fn drive_refuses_a_pair_record_that_it_has_seen_poisoned() {
             *bytes = Envelope::seal(&identity, envelope.header(), &body);
         }
     }));
-    assert!(matches!(preprocess(1), Some(Error::Aborted(abort)) if abort.poisons().is_some()));
+    assert_matches!(preprocess(1), Some(Error::Aborted(abort)) if abort.poisons().is_some());
     cluster.network.borrow_mut().tamper = None;
-    assert!(matches!(preprocess(2), Some(Error::Misuse(Misuse::InvalidSigners(_)))));
+    assert_matches!(preprocess(2), Some(Error::Misuse(Misuse::InvalidSigners(_))));
 }
 
 #[test]
@@ -166,7 +167,7 @@ fn a_share_that_is_repaired_under_an_open_handle_is_checked_before_its_next_use(
     let (cluster, key) = Cluster::with_key(3, Purpose::Ecdsa);
     cheat(&cluster, "SIG/P1P", 100);
     cluster.crashes[0].replace(Some(Crash { write: 2, applied: false }));
-    assert!(matches!(sign_with(&cluster, &key, 1), Err(PartyError::Store(_))));
+    assert_matches!(sign_with(&cluster, &key, 1), Err(PartyError::Store(_)));
     let path = cluster.path(0).join(&cluster.records(0, "share.")[0]);
     let intact = fs::read(&path).unwrap();
     fs::write(&path, [1]).unwrap();

@@ -1,6 +1,6 @@
 //! The cached active sharing, and the pruning of spend records.
 
-use std::{fs, io};
+use std::{assert_matches, fs, io};
 
 use quorate_core::id::{Epoch, Purpose};
 use quorate_core::party::{PartyError, RecordStore as _};
@@ -21,7 +21,7 @@ fn signing_decodes_no_old_certificate_and_reads_the_key_record_once() {
     let start = record.windows(old.len()).position(|bytes| bytes == old).unwrap();
     record[start..][..old.len()].fill(0);
     now(cluster.load(0).1.put("key.wallet", &record)).unwrap();
-    assert!(matches!(now(cluster.open(0).lineage(KEY)), Err(PartyError::CorruptRecord { .. })));
+    assert_matches!(now(cluster.open(0).lineage(KEY)), Err(PartyError::CorruptRecord { .. }));
 
     let signers = cluster.ids(BOTH);
     cluster.run(BOTH, async |node| {
@@ -145,7 +145,7 @@ fn a_session_of_an_ended_period_sends_nothing() {
         fs::write(&path, [1, 0, 0, 0, 0, 0, 0, 0, 1]).unwrap();
     }));
     let results = cluster.call(BOTH, async |party| sign(party, KEY, &key, &signers).await);
-    assert!(matches!(results[0], Err(PartyError::Reused(_))));
+    assert_matches!(results[0], Err(PartyError::Reused(_)));
     assert!(cluster.sent(0, "SIG/").is_empty());
 }
 

@@ -1,5 +1,6 @@
 //! Batch-signed reshares. For the protocol, several attempts at one key behave like several keys.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::envelope::{Envelope, Kind, MAX_BATCH, MAX_BODY, sign_drafts};
@@ -265,9 +266,9 @@ fn only_own_drafts_are_signed_and_no_signature_changes_its_form() {
     let mut long: Vec<_> = (0..8).map(|byte| draft(&bytes, &[byte])).collect();
     long[0] = draft(&bytes, &vec![0; MAX_BODY]);
     sign_drafts(&world.node(author).identity, &mut long);
-    assert!(matches!(open(&world, &long[0]), Err(Rejection::Malformed(_))));
+    assert_matches!(open(&world, &long[0]), Err(Rejection::Malformed(_)));
     let deep = [&bytes[..], &[9], &[0; 9 * 32 + 64]].concat();
-    assert!(matches!(open(&world, &deep), Err(Rejection::Malformed(_))));
+    assert_matches!(open(&world, &deep), Err(Rejection::Malformed(_)));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Import of an existing key, and export.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -200,7 +201,7 @@ fn leaves_again(outputs: &[DkgOutput], public: &PublicKeyPackage, secret: &[u8; 
     assert_eq!(refused(&twice, &recipient, &reason), (1, vec![]));
     for len in 0..gifts[0].len() {
         let (_, refused) = refused(&[gifts[0][..len].to_vec()], &recipient, &reason);
-        assert!(matches!(refused[..], [(0, None, GiftFault::Malformed(_))]));
+        assert_matches!(refused[..], [(0, None, GiftFault::Malformed(_))]);
     }
     let mut elsewhere = gifts[0].clone();
     elsewhere[40] ^= 1;
@@ -253,13 +254,13 @@ fn a_taproot_key_signs_for_the_output_key_that_it_had() {
 fn a_dealer_cannot_import_another_key() {
     let import = Import::new::<Ed25519>(Purpose::Ed25519, 2, 3, 40);
     let other = Scalar::<Ed25519>::from_u64(41).encode();
-    assert!(matches!(import.deal(other), Err(Error::Misuse(Misuse::InvalidKey(_)))));
-    assert!(matches!(import.deal([255; 32]), Err(Error::Misuse(Misuse::InvalidKey(_)))));
+    assert_matches!(import.deal(other), Err(Error::Misuse(Misuse::InvalidKey(_))));
+    assert_matches!(import.deal([255; 32]), Err(Error::Misuse(Misuse::InvalidKey(_))));
     let mut inside = Import::new::<Ed25519>(Purpose::Ed25519, 2, 3, 40);
     inside.dealer = Arc::clone(inside.committee.identity(1));
     inside.announcement.dealer = inside.dealer.public();
     let secret = Scalar::<Ed25519>::from_u64(40).encode();
-    assert!(matches!(inside.deal(secret), Err(Error::Misuse(Misuse::InvalidRoster(_)))));
+    assert_matches!(inside.deal(secret), Err(Error::Misuse(Misuse::InvalidRoster(_))));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Activation of sharings and erasure of shares.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -367,7 +368,7 @@ fn a67_a_new_member_checks_the_chain_back_to_key_generation() {
     let from_the_middle = Lineage::adopt(source.active().clone(), [], &me);
     assert_eq!(from_the_middle, Err(LineageRefusal::NoOrigin));
     let gap = Lineage::adopt(source.base().clone(), source.chain()[1..].to_vec(), &me);
-    assert!(matches!(gap, Err(LineageRefusal::Gap { .. })));
+    assert_matches!(gap, Err(LineageRefusal::Gap { .. }));
     let unknown_party = World::new(Purpose::Bip340, 2, 3, 5);
     let other = Lineage::adopt(unknown_party.base, source.chain().to_vec(), &me);
     assert_eq!(other, Err(LineageRefusal::OtherKey));
@@ -501,7 +502,7 @@ fn a_prepared_share_is_activated_by_its_own_certificate_only() {
     // Another run of the same request, and another attempt.
     for other in [request, next] {
         let refused = prepared().activate(&certify(&mut world, &other));
-        assert!(matches!(refused, Err(Error::Rejected(Rejection::InvalidCertificate(_)))));
+        assert_matches!(refused, Err(Error::Rejected(Rejection::InvalidCertificate(_))));
     }
     let own = &stage.results[&me].as_ref().unwrap().certificate;
     assert!(prepared().activate(own).unwrap().share.is_some());

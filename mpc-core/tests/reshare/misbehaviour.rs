@@ -1,5 +1,7 @@
 //! Participants that violate the protocol are identified, and the key is unchanged.
 
+use std::assert_matches;
+
 use quorate_core::envelope::{Envelope, Kind};
 use quorate_core::id::{NodeId, Purpose};
 use quorate_core::reshare::Resharing;
@@ -232,7 +234,7 @@ fn a68_a_member_that_withholds_its_signature_only_delays() {
     let two = world.id(2);
     let inbound = quorate_core::session::Inbound { from: late.from, bytes: late.bytes };
     let refused = again.sessions.get_mut(&two).unwrap().handle(inbound, 0);
-    assert!(matches!(refused, Err(Error::Rejected(_))));
+    assert_matches!(refused, Err(Error::Rejected(_)));
     world.activate_results(&mut again);
     world.assert_key_intact();
 }

@@ -1,5 +1,7 @@
 //! Proofs of possession in votes and certificates, and recovery from a certificate without them.
 
+use std::assert_matches;
+
 use quorate_core::envelope::Kind;
 use quorate_core::id::Purpose;
 use quorate_core::lineage::{Learned, Lineage, LineageRefusal, Sharing};
@@ -136,7 +138,7 @@ fn a_forged_sibling_erases_nothing_and_an_operator_resumes_the_key() {
         let mut lineage = world.node(number).lineage.clone().unwrap();
         for forgery in &forgeries {
             let learned = lineage.learn(forgery.clone(), &me);
-            assert!(matches!(learned, Ok(Learned::Activated(moved)) if moved.erase.is_empty()));
+            assert_matches!(learned, Ok(Learned::Activated(moved)) if moved.erase.is_empty());
         }
         let mut lineage = Lineage::decode(&lineage.encode()).unwrap();
         assert_eq!(lineage.retained(), [genuine]);
@@ -265,7 +267,7 @@ fn a_node_follows_a_fork_of_many_epochs_with_proofs() {
     for certificate in higher.chain() {
         lineage = Lineage::decode(&lineage.encode()).unwrap();
         let learned = lineage.learn(certificate.clone(), &me);
-        assert!(matches!(learned, Ok(Learned::Noted | Learned::Activated(_))));
+        assert_matches!(learned, Ok(Learned::Noted | Learned::Activated(_)));
     }
     assert_eq!(lineage.chain(), higher.chain());
     assert_eq!(lineage.retained(), [held]);

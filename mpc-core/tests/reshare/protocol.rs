@@ -1,5 +1,7 @@
 //! The results of a reshare, and the writes that must precede them.
 
+use std::assert_matches;
+
 use quorate_core::id::{Attempt, Purpose};
 use quorate_core::reshare::{Certificate, Prepared, Request};
 use quorate_core::session::{Session as _, WriteKind};
@@ -109,7 +111,7 @@ fn a_node_that_misses_the_last_round_finishes_from_its_stored_record() {
     });
     assert!(!stage.results.contains_key(&late));
     stage.expire();
-    assert!(matches!(stage.results[&late], Err(Error::TimedOut { .. })));
+    assert_matches!(stage.results[&late], Err(Error::TimedOut { .. }));
     let stored = stage.stores[&late][1].bytes.clone();
     let open = || Prepared::dangerous_from_bytes(&stored).unwrap();
     let parts: Vec<_> = [1, 2, 4]
@@ -163,13 +165,13 @@ fn invalid_requests_are_refused() {
         Request::new(changed).unwrap_err()
     };
     let few = with(&|proposal| proposal.dealers.truncate(1));
-    assert!(matches!(few, Misuse::InvalidSigners(why) if why.contains("fewer")));
+    assert_matches!(few, Misuse::InvalidSigners(why) if why.contains("fewer"));
     let twice = with(&|proposal| proposal.dealers[1] = proposal.dealers[0]);
-    assert!(matches!(twice, Misuse::InvalidSigners(why) if why.contains("twice")));
+    assert_matches!(twice, Misuse::InvalidSigners(why) if why.contains("twice"));
     let unknown_party = with(&|proposal| proposal.dealers[1] = world.identity(4));
-    assert!(matches!(unknown_party, Misuse::InvalidSigners(why) if why.contains("no share")));
-    assert!(matches!(with(&|proposal| proposal.threshold = 1), Misuse::InvalidParams { .. }));
-    assert!(matches!(with(&|proposal| proposal.threshold = 4), Misuse::InvalidParams { .. }));
+    assert_matches!(unknown_party, Misuse::InvalidSigners(why) if why.contains("no share"));
+    assert_matches!(with(&|proposal| proposal.threshold = 1), Misuse::InvalidParams { .. });
+    assert_matches!(with(&|proposal| proposal.threshold = 4), Misuse::InvalidParams { .. });
     let bytes = request.encode();
     for len in 0..bytes.len() {
         assert!(Request::decode(&bytes[..len]).is_err(), "length {len}");
@@ -184,15 +186,15 @@ fn a_dealer_with_the_wrong_share_cannot_start() {
     let (one, four) = (world.id(1), world.id(4));
     let swap = world.node(3).share.clone();
     let own = std::mem::replace(&mut world.nodes.get_mut(&1).unwrap().share, swap);
-    assert!(matches!(world.enter(&request, &one), Err(Error::Misuse(Misuse::WrongKey))));
+    assert_matches!(world.enter(&request, &one), Err(Error::Misuse(Misuse::WrongKey)));
     let other_key = World::new(Purpose::Ed25519, 2, 2, 2);
     world.nodes.get_mut(&1).unwrap().share.clone_from(&other_key.node(1).share);
-    assert!(matches!(world.enter(&request, &one), Err(Error::Misuse(Misuse::WrongKey))));
+    assert_matches!(world.enter(&request, &one), Err(Error::Misuse(Misuse::WrongKey)));
     world.nodes.get_mut(&1).unwrap().share = None;
-    assert!(matches!(world.enter(&request, &one), Err(Error::Misuse(Misuse::WrongKey))));
+    assert_matches!(world.enter(&request, &one), Err(Error::Misuse(Misuse::WrongKey)));
     world.nodes.get_mut(&1).unwrap().share = own;
     assert!(world.enter(&request, &one).is_ok() && world.enter(&request, &four).is_ok());
     let unknown_party = world.id(3);
     let refused = world.enter(&request, &unknown_party);
-    assert!(matches!(refused, Err(Error::Misuse(Misuse::NotAMember))));
+    assert_matches!(refused, Err(Error::Misuse(Misuse::NotAMember)));
 }

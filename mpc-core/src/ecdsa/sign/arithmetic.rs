@@ -21,14 +21,13 @@ use zeroize::Zeroizing;
 use super::Opened;
 use super::checks::VerifiedOpenings;
 use crate::Misuse;
+use crate::ecdsa::SecretScalar;
 use crate::ecdsa::entry::PeerProducts;
 use crate::ecdsa::request::SigningRequest;
 use crate::ecdsa::wire::{Extra, Masked, Response};
-use crate::ecdsa::{PointBytes, SecretScalar};
 use crate::group::Secp256k1;
 use crate::id::NodeId;
 use crate::keys::KeyShare;
-use crate::pair::vole::SenderOutput;
 
 /// The share times its Lagrange coefficient, after checking that the share is this signer's share
 /// of the key of the request.
@@ -49,28 +48,13 @@ pub(super) fn key_part(
     Ok(SecretScalar::boxed(*lambda * *secret.expose_secret()))
 }
 
-/// Nonce and key minus the factors that this node multiplied for a peer.
-pub(super) fn hide_products(
-    nonce: &SecretScalar,
-    key: &SecretScalar,
-    sent: &SenderOutput,
-    [nonce_point, key_point]: [PointBytes; 2],
-) -> Masked {
-    Masked {
-        nonce: hide(nonce, &sent.alpha_k),
-        key: hide(key, &sent.alpha_x),
-        nonce_point,
-        key_point,
-        extra: None,
-    }
-}
-
 fn hide(value: &SecretScalar, by: &SecretScalar) -> [u8; 32] {
     value.minus(by).expose_secret().encode()
 }
 
-/// Builds the opening's fields for one peer. With three or more signers they include
-/// `factor - beta`; the peer sums these values as `masks`.
+/// Builds the opening's fields for one peer: nonce and key minus the factors that this node
+/// multiplied for it. With three or more signers they include `factor - beta`; the peer sums these
+/// values as `masks`.
 pub(super) fn mask(
     nonce: &SecretScalar,
     key: &SecretScalar,
@@ -81,7 +65,14 @@ pub(super) fn mask(
         .zero
         .as_ref()
         .map(|zero| Extra { mask: hide(factor, &shared.received.beta), zero: zero.point });
-    Masked { extra, ..hide_products(nonce, key, &shared.sent, shared.sent_points) }
+    let [nonce_point, key_point] = shared.sent_points;
+    Masked {
+        nonce: hide(nonce, &shared.sent.alpha_k),
+        key: hide(key, &shared.sent.alpha_x),
+        nonce_point,
+        key_point,
+        extra,
+    }
 }
 
 impl Opened {

@@ -13,8 +13,6 @@ use fearless_simd::WasmSimd128;
 #[cfg(target_arch = "x86_64")]
 use fearless_simd::{Avx2, Avx512};
 use fearless_simd::{Level, Simd, SimdBase, u32x4, u32x8, u32x16};
-#[cfg(target_arch = "x86_64")]
-use zeroize::Zeroizing;
 
 use super::LANES;
 use crate::group::unroll;
@@ -192,60 +190,6 @@ fn compress_with<S: Simd<u32s: Word>, const DONE: usize>(
     out
 }
 
-/// Compresses consecutive blocks of one message. Their rounds depend on each other, but their
-/// message schedules do not, so those are computed in the lanes.
-#[cfg(target_arch = "x86_64")]
-#[inline(always)]
-fn compress_chain(simd: Avx2, state: &mut [u32; 8], batches: &[[[u8; 64]; LANES]]) {
-    let mut inputs = Zeroizing::new([[0; LANES]; 64]);
-    for batch in batches {
-        for (lane, block) in batch.iter().enumerate() {
-            for (word, bytes) in inputs.iter_mut().zip(block.as_chunks().0) {
-                word[lane] = u32::from_be_bytes(*bytes);
-            }
-        }
-
-        let mut schedule = [u32x16::splat(simd, 0); 16];
-        for (number, constant) in ROUNDS.as_flattened().iter().enumerate() {
-            schedule[number % 16] = match number {
-                ..16 => u32x16::from_slice(simd, &inputs[number]),
-                _ => next_word(&schedule, number),
-            };
-            inputs[number] = (schedule[number % 16] + u32x16::splat(simd, *constant)).into();
-        }
-
-        for lane in 0..LANES {
-            let mut working = state.map(Wrapping);
-            // Unrolling eight rounds returns each working variable to its register.
-            for eight in inputs.as_chunks::<8>().0 {
-                for input in eight {
-                    working = round(working, Wrapping(input[lane]));
-                }
-            }
-            for (word, working) in state.iter_mut().zip(working) {
-                *word = word.wrapping_add(working.0);
-            }
-        }
-    }
-}
-
-/// Compresses the leading blocks for which the lanes beat the library, and returns the others.
-/// One message has a single chain of rounds, which SHA-256 instructions compute faster.
-#[cfg(target_arch = "x86_64")]
-pub(super) fn compress_prefix<'a>(state: &mut [u32; 8], blocks: &'a [[u8; 64]]) -> &'a [[u8; 64]] {
-    if let (batches @ [_, ..], rest) = blocks.as_chunks()
-        && !std::arch::is_x86_feature_detected!("sha")
-        && let Some(Vectors::Avx2(simd)) = Vectors::detect()
-    {
-        simd.vectorize(
-            #[inline(always)]
-            || compress_chain(simd, state, batches),
-        );
-        return rest;
-    }
-    blocks
-}
-
 /// The SIMD instruction sets that are faster than hashing one block at a time.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Vectors {
@@ -310,20 +254,6 @@ mod tests {
 
     use super::super::START;
     use super::*;
-
-    /// Also runs on processors for which `compress_prefix` prefers the library.
-    #[cfg(target_arch = "x86_64")]
-    #[test]
-    fn a_chain_of_blocks_agrees_with_the_library() {
-        let Some(simd) = Level::new().as_avx2() else {
-            return quorate_testkit::skip::report("avx2", "use a processor that has it");
-        };
-        let bytes = crate::testing::bytes(5, 3 * LANES * 64);
-        let (mut state, mut expected) = (START, START);
-        compress_chain(simd, &mut state, bytes.as_chunks().0.as_chunks().0);
-        compress256(&mut expected, bytes.as_chunks().0);
-        assert_eq!(state, expected);
-    }
 
     #[test]
     fn every_kind_of_vector_agrees_with_the_library() {

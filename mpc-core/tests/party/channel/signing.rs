@@ -1,5 +1,6 @@
 //! Signatures that other libraries verify, and the number of requests that they take.
 
+use std::assert_matches;
 use std::cell::Cell;
 
 use bitcoin::hashes::Hash as _;
@@ -128,7 +129,7 @@ fn invalid_arguments_leave_the_channel_open() {
         let mut channel = party.connect(KEY, parties.id(SERVER)).await.unwrap();
         for (key_len, items) in cases {
             let error = channel.sign(&"k".repeat(key_len), &items).await.unwrap_err();
-            assert!(matches!(error.cause, PartyError::Protocol(Error::Misuse(_))), "{error}");
+            assert_matches!(error.cause, PartyError::Protocol(Error::Misuse(_)), "{error}");
             assert!(!error.share_released);
         }
         assert!(channel.prepare(17).await.is_err() && channel.is_open());
@@ -144,7 +145,7 @@ fn taproot_refuses_a_digest_as_its_preimage() {
         for scheme in [Scheme::TaprootKeyPath { merkle_root: None }, Scheme::TaprootScriptPath] {
             let items = [Item::new(scheme, "m/0".parse().unwrap(), [0; 32])];
             let error = channel.sign("a", &items).await.unwrap_err();
-            assert!(matches!(error.cause, PartyError::Protocol(Error::Misuse(_))), "{error}");
+            assert_matches!(error.cause, PartyError::Protocol(Error::Misuse(_)), "{error}");
         }
     };
     assert_eq!(parties.run(deliver, device, serve).1.unwrap(), []);
@@ -166,12 +167,12 @@ fn the_example_key_is_the_generator_and_has_children() {
 fn a_key_for_raw_digests_has_no_channel() {
     let (parties, _) = TwoParties::with_key(Purpose::EcdsaRaw);
     let result = attempt(&parties, "a", &items(Purpose::Ecdsa, 1), &mut deliver);
-    assert!(matches!(result.device, Err(PartyError::Protocol(Error::Misuse(_)))));
+    assert_matches!(result.device, Err(PartyError::Protocol(Error::Misuse(_))));
 }
 
 #[test]
 fn a_key_with_three_members_has_no_channel() {
     let (cluster, _) = Cluster::with_key(3, Purpose::Ed25519);
     let result = now(cluster.open(0).connect(KEY, cluster.id(1))).map(drop);
-    assert!(matches!(result, Err(PartyError::Protocol(Error::Misuse(_)))));
+    assert_matches!(result, Err(PartyError::Protocol(Error::Misuse(_))));
 }

@@ -1,5 +1,6 @@
 //! Stores that crash, roll back, or are shared with other channels.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::io;
 use std::rc::Rc;
@@ -141,7 +142,7 @@ fn a_corrupt_record_stops_signing() {
         let parties = base.copy();
         parties.stores[SERVER].disk.borrow_mut().get_mut(record).unwrap().pop();
         let result = attempt(&parties, "a", &items, &mut deliver);
-        assert!(matches!(result.server, Err(PartyError::CorruptRecord { .. })));
+        assert_matches!(result.server, Err(PartyError::CorruptRecord { .. }));
         assert_eq!(channel_error(result.device), ChannelError::Refused(CloseReason::Unavailable));
     }
 }

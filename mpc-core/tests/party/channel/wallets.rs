@@ -1,5 +1,6 @@
 //! Channels of a wallet that is paused, refreshed or recovered, and the example of the manual.
 
+use std::assert_matches;
 use std::error::Error;
 use std::io;
 
@@ -107,7 +108,7 @@ fn a_pause_refresh_or_recovery_stops_open_channels() {
     assert_stops_channels(&base, CloseReason::StaleSharing, &|| {
         drop(recover(&new));
         let progress = recover(&TwoParties { elapsed_ms: 2 * DAY_MS + 1, ..new.clone() });
-        assert!(matches!(progress, RecoveryProgress::Restored(_)));
+        assert_matches!(progress, RecoveryProgress::Restored(_));
     });
     assert_eq!(channel_error(sign(&base)), ChannelError::Refused(CloseReason::WrongWallet));
     // The old device's failed checks do not block the new one.
@@ -121,7 +122,7 @@ fn roles_are_fixed_and_a_wallet_method_can_follow_a_channel() {
     let mut swapped = parties.clone();
     swapped.stores.reverse();
     let result = attempt(&swapped, "a", &items(Purpose::Ed25519, 1), &mut deliver);
-    assert!(matches!(result.device, Err(PartyError::Protocol(quorate_core::Error::Misuse(_)))));
+    assert_matches!(result.device, Err(PartyError::Protocol(quorate_core::Error::Misuse(_))));
 
     let device = async |party: &mut LoopbackParty| {
         party.connect(KEY, parties.id(SERVER)).await.unwrap();

@@ -1,5 +1,6 @@
 //! Creation, conversion, refresh and exit.
 
+use std::assert_matches;
 use std::convert::Infallible;
 
 use curve25519_dalek::{EdwardsPoint, Scalar};
@@ -59,7 +60,7 @@ fn the_exit_kit_gives_the_key_without_the_server_after_three_refreshes() {
     let kit = now(fixture.cluster.open(PHONE).exit_kit(KEY)).unwrap().unwrap().encode();
     let [.., wallet] = [1, 2, 3].map(|epoch| fixture.refresh(PHONE, epoch).unwrap());
     assert_eq!(fixture.refresh(PHONE, 2).unwrap(), wallet);
-    assert!(matches!(fixture.refresh(PHONE, 5), Err(PartyError::EpochMismatch { .. })));
+    assert_matches!(fixture.refresh(PHONE, 5), Err(PartyError::EpochMismatch { .. }));
     fixture.assert_one_sharing(PHONE);
     drop(fixture);
 

@@ -1,5 +1,7 @@
 //! Skipping the pair setup. The wallet server's tests cover a device that sends no marker.
 
+use std::assert_matches;
+
 use quorate_core::id::Purpose;
 use quorate_core::party::wallet::WalletError;
 
@@ -20,15 +22,15 @@ fn traffic<T>(fixture: &Fixture, call: impl FnOnce() -> T) -> (usize, usize) {
 fn generation_refresh_and_recovery_send_no_pair_setup() {
     let fixture = Fixture::new();
     let generate = || fixture.generate(Purpose::Ecdsa, &fixture.setup()).unwrap();
-    assert!(matches!(traffic(&fixture, generate), (3, ..27_000)));
+    assert_matches!(traffic(&fixture, generate), (3, ..27_000));
 
     let refresh = || fixture.refresh(PHONE, 1).unwrap();
-    assert!(matches!(traffic(&fixture, refresh), (3, ..27_000)));
+    assert_matches!(traffic(&fixture, refresh), (3, ..27_000));
 
     // A restore also fetches the old backup.
     let (request, parts) = fixture.released(NEW_PHONE, &fixture.wallet(PHONE).unwrap().card());
     let restore = || fixture.restore(NEW_PHONE, &request, &parts).unwrap();
-    assert!(matches!(traffic(&fixture, restore), (4, ..50_000)));
+    assert_matches!(traffic(&fixture, restore), (4, ..50_000));
     assert!(fixture.can_sign(NEW_PHONE));
 }
 
