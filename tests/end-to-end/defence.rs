@@ -13,6 +13,7 @@ use std::{
 use cli::people;
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Order, Prepared, State};
+use quorate_io::pool::IDLE_TIMEOUT;
 use quorate_policy::{
     approval::Decision,
     document::Document,
@@ -320,21 +321,42 @@ async fn answer(request: StubRequest, key: SigningKey, asked: QueriedKeys) -> Op
     })
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
-    let stub = HttpStub::bind().await;
-    let at = stub.address;
-    let (key, asked) = (SigningKey::from_bytes(&[0x6a; 32]), QueriedKeys::default());
+/// Starts a cluster that refuses a payment unless the gate at `address` answers under `key`.
+async fn world_with_gate(address: SocketAddr, key: &SigningKey) -> TestCluster {
     let public = hex::encode(key.verifying_key());
-    let heard = Arc::clone(&asked);
-    stub.serve(move |request| answer(request, key.clone(), Arc::clone(&heard)));
-    let mut world = world_with(
-        &format!("[gate]\nurl = \"http://{at}/risk\"\n"),
+    world_with(
+        &format!("[gate]\nurl = \"http://{address}/risk\"\n"),
         &format!(
             "[gate]\nid = \"risk\"\nkey = \"{public}\"\nask = [{{ group = \"treasury\", min = 1 }}]\ntimeout = \"10s\"\nsilence = \"refuse\"\n"
         ),
     )
-    .await;
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_risk_gate_is_asked_after_a_firewall_has_forgotten_its_idle_connection() {
+    let mut stub = HttpStub::bind().await;
+    stub.forgets_after = IDLE_TIMEOUT;
+    let (key, asked) = (SigningKey::from_bytes(&[0x6a; 32]), QueriedKeys::default());
+    let world = world_with_gate(stub.address, &key).await;
+    let heard = Arc::clone(&asked);
+    stub.serve(move |request| answer(request, key.clone(), Arc::clone(&heard)));
+
+    is_signed(&world, &submit(&world, "go", PAYEE, 1).await).await;
+    // The passing of this time is the condition under test.
+    tokio::time::sleep(IDLE_TIMEOUT).await;
+    let refused = submit(&world, "refuse", PAYEE, 1).await;
+    is_refused(&world, &refused, "risk gate risk said refuse").await;
+    assert_eq!(*asked.lock(), ["go", "refuse"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
+    let stub = HttpStub::bind().await;
+    let (key, asked) = (SigningKey::from_bytes(&[0x6a; 32]), QueriedKeys::default());
+    let mut world = world_with_gate(stub.address, &key).await;
+    let (heard, signer) = (Arc::clone(&asked), key.clone());
+    stub.serve(move |request| answer(request, signer.clone(), Arc::clone(&heard)));
     let mut silent = Vec::new();
     for name in ["hangs", "garbage", "redirect", "forged"] {
         silent.push(submit(&world, name, PAYEE, 1).await);

@@ -13,7 +13,7 @@ use rustls::ClientConfig;
 use tokio::time::timeout;
 
 use crate::ConfigError;
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, PostError};
 
 /// An HTTP/1.1 client for a [`RemoteTransport`](quorate_core::party::remote::RemoteTransport).
 /// Clones share their sockets, but not their headers.
@@ -84,11 +84,10 @@ impl HttpPost for HttpClient {
         body: &[u8],
         timeout_ms: u64,
     ) -> io::Result<(u16, Vec<u8>)> {
-        let response = async {
-            let socket = self.endpoint.socket().await?;
-            self.endpoint.post(socket, path, self.headers.clone(), body.to_vec().into()).await
-        };
+        let response = self.endpoint.post(path, self.headers.clone(), body.to_vec().into());
         let limit = Duration::from_millis(timeout_ms);
-        timeout(limit, response).await.map_err(|_| self.endpoint.timed_out(limit))?
+        let response =
+            timeout(limit, response).await.map_err(|_| self.endpoint.timed_out(limit))?;
+        response.map_err(|(PostError::Unreachable(error) | PostError::Broken(error))| error)
     }
 }

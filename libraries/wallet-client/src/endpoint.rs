@@ -2,22 +2,20 @@
 
 use std::convert::Infallible;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Body, Bytes};
-use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{CONTENT_TYPE, HOST, HeaderValue};
 use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Request, Uri};
-use hyper_util::rt::TokioIo;
 use quorate_core::party::remote::MAX_HTTP_BODY;
+use quorate_io::pool::{self, Pool, RequestError, Socket};
 use quorate_io::tcp::connect_any;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -33,10 +31,32 @@ const MAX_IDLE_SOCKETS: usize = 64;
 pub struct Endpoint<B> {
     authority: Authority,
     pub(crate) host: String,
-    port: u16,
-    base_path: String,
-    tls: Option<TlsConnector>,
-    idle: Mutex<Vec<SendRequest<B>>>,
+    base_url: String,
+    pool: Pool<B>,
+}
+
+/// A request that got no complete response.
+#[derive(Debug)]
+pub enum PostError {
+    /// No connection was made, so nothing was sent.
+    Unreachable(io::Error),
+    /// The connection broke, or the response was oversized.
+    Broken(io::Error),
+}
+
+impl PostError {
+    fn broken(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
+        Self::Broken(io::Error::other(error))
+    }
+}
+
+impl From<RequestError> for PostError {
+    fn from(error: RequestError) -> Self {
+        let cause = pool::cause(&error);
+        let kind = cause.downcast_ref().map_or(io::ErrorKind::Other, io::Error::kind);
+        let cause = io::Error::new(kind, cause.to_string());
+        if error.is_connect() { Self::Unreachable(cause) } else { Self::Broken(cause) }
+    }
 }
 
 impl<B> fmt::Debug for Endpoint<B> {
@@ -71,37 +91,15 @@ impl<B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static> Endpoin
             _ => return Err(ConfigError(INVALID)),
         };
 
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        let port = authority.port_u16().unwrap_or(default_port);
+        let server = Server { host: host.to_owned(), port, tls };
         Ok(Self {
             authority: authority.clone(),
             host: host.to_owned(),
-            port: authority.port_u16().unwrap_or(default_port),
-            base_path: uri.path().trim_end_matches('/').to_owned(),
-            tls,
-            idle: Mutex::default(),
+            base_url: format!("{scheme}://{authority}{}", uri.path().trim_end_matches('/')),
+            pool: pool::new(MAX_IDLE_SOCKETS, move || server.clone().connect()),
         })
-    }
-
-    /// Returns an idle socket or opens one.
-    ///
-    /// # Errors
-    /// A failure to connect. Nothing has been sent.
-    pub async fn socket(&self) -> io::Result<SendRequest<B>> {
-        let socket = async {
-            loop {
-                let Some(mut socket) = self.idle().pop() else { break };
-                if socket.ready().await.is_ok() {
-                    return Ok(socket);
-                }
-            }
-            let addresses = lookup_host((self.host.as_str(), self.port)).await?;
-            let stream = connect_any(addresses.collect()).await?;
-            let Some(tls) = &self.tls else { return handshake(stream).await };
-            let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
-            handshake(tls.connect(name, stream).await?).await
-        };
-        // Unboxed, the TLS handshake's state would enlarge the future of every call to a server.
-        let opened = timeout(CONNECT_TIMEOUT, Box::pin(socket)).await;
-        opened.map_err(|_| self.timed_out(CONNECT_TIMEOUT))?
     }
 
     /// Returns the error of a call that has missed its deadline.
@@ -113,41 +111,49 @@ impl<B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static> Endpoin
     /// Returns the status and body of the response.
     ///
     /// # Errors
-    /// A failure of the socket, or an oversized response.
+    /// [`PostError`].
     pub async fn post(
         &self,
-        mut socket: SendRequest<B>,
         path: &str,
         headers: HeaderMap,
         body: B,
-    ) -> io::Result<(u16, Vec<u8>)> {
-        let request = Request::post(format!("{}{path}", self.base_path))
+    ) -> Result<(u16, Vec<u8>), PostError> {
+        let mut request = Request::post(format!("{}{path}", self.base_url))
             .header(HOST, self.authority.as_str())
-            .header(CONTENT_TYPE, OCTET_STREAM);
-        let mut request = request.body(body).map_err(io::Error::other)?;
+            .header(CONTENT_TYPE, OCTET_STREAM)
+            .body(body)
+            .map_err(PostError::broken)?;
         request.headers_mut().extend(headers);
-        let (head, body) =
-            socket.send_request(request).await.map_err(io::Error::other)?.into_parts();
-        let body = Limited::new(body, MAX_HTTP_BODY).collect().await.map_err(io::Error::other)?;
-        let mut idle = self.idle();
-        if idle.len() < MAX_IDLE_SOCKETS {
-            idle.push(socket);
-        }
-        Ok((head.status.as_u16(), body.to_bytes().into()))
-    }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<SendRequest<B>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        let (head, body) = self.pool.request(request).await?.into_parts();
+        let body = Limited::new(body, MAX_HTTP_BODY).collect().await.map_err(PostError::broken)?;
+        Ok((head.status.as_u16(), body.to_bytes().into()))
     }
 }
 
-async fn handshake<B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static>(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-) -> io::Result<SendRequest<B>> {
-    let (socket, driver) =
-        http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    tokio::spawn(driver);
-    Ok(socket)
+/// The host to which an [`Endpoint`] connects.
+#[derive(Clone)]
+struct Server {
+    host: String,
+    port: u16,
+    tls: Option<TlsConnector>,
+}
+
+impl Server {
+    async fn connect(self) -> io::Result<Socket> {
+        let socket = async {
+            let addresses = lookup_host((self.host.as_str(), self.port)).await?;
+            let stream = connect_any(addresses.collect()).await?;
+            let Some(tls) = &self.tls else { return Ok(Socket::new(stream)) };
+            let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
+            tls.connect(name, stream).await.map(Socket::new)
+        };
+        timeout(CONNECT_TIMEOUT, socket).await.map_err(|_| {
+            let message =
+                format!("{}:{}: no answer within {CONNECT_TIMEOUT:?}", self.host, self.port);
+            io::Error::new(io::ErrorKind::TimedOut, message)
+        })?
+    }
 }
 
 /// Returns whether `host` is this machine.

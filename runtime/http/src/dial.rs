@@ -71,12 +71,12 @@ impl Dialer {
     /// # Errors
     /// [`CallError::Connect`] or [`CallError::Tls`].
     pub async fn dial(&self) -> Result<Stream, CallError> {
-        let stream = self.connect().await.map_err(CallError::Connect)?;
+        let stream = self.connect().await.map_err(|error| CallError::Connect(error.into()))?;
         let Some(tls) = &self.tls else {
             return Ok(Either::Left(stream));
         };
         let stream = tls.connect(self.host.name.clone(), stream).await;
-        Ok(Either::Right(Box::new(stream.map_err(CallError::Tls)?)))
+        Ok(Either::Right(Box::new(stream.map_err(|error| CallError::Tls(error.into()))?)))
     }
 
     async fn connect(&self) -> io::Result<TcpStream> {

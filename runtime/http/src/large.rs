@@ -3,10 +3,9 @@
 //! A `Caller` is an HTTP client for one configured URL, its `Target`.
 
 use core::time::Duration;
-use parking_lot::Mutex;
 use std::sync::Arc;
 
-use super::{Answer, CallError, Caller, Dialer, Shared, Target, TargetError};
+use super::{Answer, CallError, Caller, Shared, Target, TargetError, pool_for};
 
 /// Like [`Caller::new`], for responses of up to `max_answer` bytes. Only the first
 /// [`MAX_ANSWER`](super::MAX_ANSWER) bytes are reliably wiped.
@@ -18,8 +17,8 @@ pub fn caller_with_limit(
     timeout: Duration,
     max_answer: usize,
 ) -> Result<Caller, TargetError> {
-    let dialer = Dialer::new(target.host().clone(), None)?;
-    Ok(Caller(Arc::new(Shared { target, dialer, timeout, max_answer, idle: Mutex::default() })))
+    let pool = pool_for(&target, timeout)?;
+    Ok(Caller(Arc::new(Shared { target, timeout, max_answer, pool })))
 }
 
 /// Like [`Caller::post`], to a path below the caller's target.

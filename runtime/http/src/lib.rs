@@ -12,18 +12,15 @@ pub mod proxy;
 mod target;
 
 use core::{fmt, time::Duration};
-use parking_lot::{Mutex, MutexGuard};
-use std::sync::Arc;
+use std::{io, sync::Arc, time::Instant};
 
 use http_body_util::{BodyExt as _, Full};
 use hyper::{
     Request, Response,
     body::{Bytes, Incoming},
-    client::conn::http1::{Builder, SendRequest},
     header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue, RETRY_AFTER, USER_AGENT},
 };
-use hyper_util::rt::TokioIo;
-use tokio::task::AbortHandle;
+use quorate_io::pool::{self, Pool, RequestError, Socket};
 use zeroize::Zeroizing;
 
 pub use self::dial::{Dialer, Identity, Stream};
@@ -37,7 +34,7 @@ pub const MAX_ANSWER: usize = 64 << 10;
 const MAX_IDLE: usize = 8;
 
 /// A failed call. The request may still have reached the server.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
     /// A header is invalid. Retrying will not help.
@@ -45,10 +42,10 @@ pub enum CallError {
     Header(String),
     /// No connection was made.
     #[error("cannot connect: {0}")]
-    Connect(std::io::Error),
+    Connect(Arc<io::Error>),
     /// The server's certificate was rejected, or it does not support TLS.
     #[error("TLS failed: {0}; check the server's certificate and `ca`")]
-    Tls(std::io::Error),
+    Tls(Arc<io::Error>),
     /// The connection broke, or the response was not HTTP.
     #[error("no valid HTTP response: {0}")]
     Broken(String),
@@ -63,6 +60,13 @@ pub enum CallError {
 impl From<hyper::Error> for CallError {
     fn from(error: hyper::Error) -> Self {
         Self::Broken(error.to_string())
+    }
+}
+
+impl From<RequestError> for CallError {
+    fn from(error: RequestError) -> Self {
+        let cause = pool::cause(&error);
+        cause.downcast_ref().cloned().unwrap_or_else(|| Self::Broken(cause.to_string()))
     }
 }
 
@@ -91,23 +95,9 @@ pub struct Caller(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     target: Target,
-    dialer: Dialer,
     timeout: Duration,
     max_answer: usize,
-    idle: Mutex<Vec<Connection>>,
-}
-
-/// A connection that closes on drop, so that a cancelled call leaks nothing.
-#[derive(Debug)]
-struct Connection {
-    sender: SendRequest<Full<Bytes>>,
-    driver: AbortHandle,
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.driver.abort();
-    }
+    pool: Pool<Full<Bytes>>,
 }
 
 impl Caller {
@@ -149,16 +139,15 @@ impl Caller {
     }
 
     async fn exchange(&self, request: Request<Full<Bytes>>) -> Result<Answer, CallError> {
-        let idle = self.idle().pop();
-        if let Some(mut connection) = idle
-            && let Ok(response) = connection.send(request.clone()).await
-        {
-            return self.finish(connection, response).await;
+        let started = Instant::now();
+        loop {
+            match self.0.pool.request(request.clone()).await {
+                Ok(response) => return self.read(response).await,
+                // The server or a firewall had dropped this connection while it was idle.
+                Err(error) if pool::opened_at(&error).is_some_and(|at| at < started) => {}
+                Err(error) => return Err(error.into()),
+            }
         }
-
-        let mut connection = self.connect().await?;
-        let response = connection.send(request).await?;
-        self.finish(connection, response).await
     }
 
     fn request(
@@ -168,7 +157,7 @@ impl Caller {
     ) -> Result<Request<Full<Bytes>>, CallError> {
         let mut request = Request::new(Full::new(body));
         *request.method_mut() = hyper::Method::POST;
-        *request.uri_mut() = target.path().clone().into();
+        *request.uri_mut() = target.uri()?;
 
         let ours = [
             (HOST.as_str(), target.host().authority()),
@@ -184,19 +173,7 @@ impl Caller {
         Ok(request)
     }
 
-    async fn connect(&self) -> Result<Connection, CallError> {
-        let stream = TokioIo::new(self.0.dialer.dial().await?);
-        let mut builder = Builder::new();
-        let (sender, driver) = builder.max_buf_size(MAX_ANSWER).handshake(stream).await?;
-        let driver = tokio::spawn(driver).abort_handle();
-        Ok(Connection { sender, driver })
-    }
-
-    async fn finish(
-        &self,
-        connection: Connection,
-        response: Response<Incoming>,
-    ) -> Result<Answer, CallError> {
+    async fn read(&self, response: Response<Incoming>) -> Result<Answer, CallError> {
         let (head, mut incoming) = response.into_parts();
         // Allocate the default limit, because reallocation would leave copies of secrets behind.
         let mut body = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
@@ -208,11 +185,6 @@ impl Caller {
             body.extend_from_slice(&data);
         }
 
-        let mut idle = self.idle();
-        if idle.len() < MAX_IDLE {
-            idle.push(connection);
-        }
-
         let seconds = head.headers.get(RETRY_AFTER);
         let seconds = seconds.and_then(|value| value.to_str().ok()?.parse().ok());
         Ok(Answer {
@@ -221,15 +193,16 @@ impl Caller {
             body,
         })
     }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
-        self.0.idle.lock()
-    }
 }
 
-impl Connection {
-    async fn send(&mut self, request: Request<Full<Bytes>>) -> hyper::Result<Response<Incoming>> {
-        self.sender.ready().await?;
-        self.sender.send_request(request).await
-    }
+/// Creates the pool of connections to a target's host.
+fn pool_for(target: &Target, timeout: Duration) -> Result<Pool<Full<Bytes>>, TargetError> {
+    let dialer = Arc::new(Dialer::new(target.host().clone(), None)?);
+    Ok(pool::new(MAX_IDLE, move || {
+        let dialer = Arc::clone(&dialer);
+        async move {
+            let stream = tokio::time::timeout(timeout, dialer.dial()).await;
+            stream.map_err(|_| CallError::TimedOut(timeout))?.map(Socket::new)
+        }
+    }))
 }

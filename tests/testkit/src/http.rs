@@ -1,10 +1,11 @@
 //! An HTTP/1.1 stub on loopback. It sends raw bytes, so a test can also answer wrongly.
 
-use std::{collections::BTreeMap, net::SocketAddr};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use tokio::{
     io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::TcpListener,
+    time::timeout,
 };
 
 /// A request that a stub has received.
@@ -56,6 +57,9 @@ pub fn response(status: u16, headers: &str, body: &[u8]) -> Vec<u8> {
 pub struct HttpStub {
     /// The address on which it listens.
     pub address: SocketAddr,
+    /// The idle time after which a connection stays open but gets no answer, as behind a firewall
+    /// that has forgotten it.
+    pub forgets_after: Duration,
     listener: TcpListener,
 }
 
@@ -63,7 +67,11 @@ impl HttpStub {
     /// Takes a port.
     pub async fn bind() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        Self { address: listener.local_addr().expect("an address"), listener }
+        Self {
+            address: listener.local_addr().expect("an address"),
+            forgets_after: Duration::MAX,
+            listener,
+        }
     }
 
     /// Answers requests until the runtime ends. An answer of `None` closes the connection.
@@ -76,11 +84,13 @@ impl HttpStub {
                 let answer = answer.clone();
                 tokio::spawn(async move {
                     let mut stream = BufReader::new(stream);
-                    while let Some(request) = StubRequest::read(&mut stream).await {
-                        let answering = answer(request);
+                    while let Ok(request) =
+                        timeout(self.forgets_after, StubRequest::read(&mut stream)).await
+                    {
+                        let answering = answer(request?);
                         stream.write_all(&answering.await?).await.ok()?;
                     }
-                    Some(())
+                    std::future::pending::<Option<()>>().await
                 });
             }
         });

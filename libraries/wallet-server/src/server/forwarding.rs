@@ -13,7 +13,7 @@ use hyper::header::{
     UPGRADE,
 };
 use quorate_core::party::remote::ServerRefusal;
-use quorate_wallet_client::endpoint::Endpoint;
+use quorate_wallet_client::endpoint::{Endpoint, PostError};
 use tokio::sync::mpsc;
 
 use super::body::RequestBody;
@@ -94,10 +94,6 @@ impl Replica {
             self.storage.replica_url(owner).await.map_err(|error| refusal_for(wallet, error))?;
         let endpoint = self.forwarder.endpoint(&self.config, &url.ok_or(ServerRefusal::Gone)?);
         let endpoint = endpoint.map_err(|error| refusal_for(wallet, error))?;
-        let socket = endpoint.socket().await.map_err(|error| {
-            tracing::warn!(owner, %error, "replica unreachable; if it is running, check its URL");
-            ServerRefusal::Gone
-        })?;
 
         let (chunks, receiver) = mpsc::channel(1);
         let relay = async move {
@@ -111,8 +107,14 @@ impl Replica {
         };
         let post = async {
             let path = format!("/{wallet}/{owner}");
-            let response = endpoint.post(socket, &path, headers, RelayedBody(receiver)).await;
-            response.map_err(|error| refusal_for(wallet, error))
+            let response = endpoint.post(&path, headers, RelayedBody(receiver)).await;
+            response.map_err(|error| match error {
+                PostError::Unreachable(error) => {
+                    tracing::warn!(owner, %error, "replica unreachable; if it is running, check its URL");
+                    ServerRefusal::Gone
+                }
+                PostError::Broken(error) => refusal_for(wallet, error),
+            })
         };
         let (status, body) = tokio::select! {
             biased;
