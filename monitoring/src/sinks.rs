@@ -18,7 +18,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use quorate_audit::{IndexedEntry, Log, Origin};
 use tokio::task::JoinSet;
 
-pub use self::settings::Settings;
+pub use self::settings::{Settings, endpoint_id};
 use self::{
     settings::{Destination, Sink},
     worker::Worker,

@@ -6,19 +6,25 @@
 
 pub mod backup;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use hex::FromHex as _;
 use quorate_core::identity::IdentityPublic;
 use quorate_host::{
     secrets::{SecretOwner, check_secret},
-    settings::{Reader, check_public_file, check_readable, public_file, read_text},
+    settings::{
+        self, Tables, check_public_file, check_readable, public_file, read_text,
+        value::{DAY, MINUTE, Text, integer, millis, size},
+    },
 };
+use serde::{Deserialize, Deserializer, de::Error as _};
 
 use self::backup::BackupSettings;
 use crate::seal::Seals;
 
 pub use quorate_clock::ClockLimits;
-pub use quorate_host::settings::{ConfigError, Problem};
+pub use quorate_host::settings::{ConfigError, Problem, Tls};
 
 /// The annotated file that is shipped: every option, its unit, its bounds and its default.
 pub const FULL_EXAMPLE: &str = include_str!("../node.full.toml");
@@ -46,69 +52,73 @@ impl Unlock {
     }
 }
 
-/// Certificates for the cluster's mutual TLS, all PEM.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Tls {
-    /// Certificate authority of the cluster.
-    pub ca: PathBuf,
-    /// Revocation list of that authority.
-    pub crl: PathBuf,
-    /// This node's certificate chain.
-    pub cert: PathBuf,
-    /// This node's private key; mode 0600.
-    pub key: PathBuf,
-}
-
 /// Limits on the load that the coordinator can cause.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Limits {
     /// Intents that may be announced and not yet expired.
+    #[serde(deserialize_with = "integer::<1, 10_000_000, _, _>")]
     pub live_intents: u64,
     /// Nonce pairs kept per key.
+    #[serde(deserialize_with = "integer::<1, 65_536, _, _>")]
     pub nonces_per_key: u64,
     /// Keys, pending ones included.
+    #[serde(deserialize_with = "integer::<1, 4_000, _, _>")]
     pub keys: u64,
     /// Concurrent key generations.
+    #[serde(deserialize_with = "integer::<1, 64, _, _>")]
     pub dkg_sessions: u64,
     /// Concurrent reshares.
+    #[serde(deserialize_with = "integer::<1, 256, _, _>")]
     pub reshare_sessions: u64,
     /// Whether reshares of many keys share their signatures.
     pub reshare_batches: bool,
     /// Concurrent calls; further calls fail with `unavailable`.
+    #[serde(deserialize_with = "integer::<1, 65_536, _, _>")]
     pub concurrent_calls: u64,
     /// Maximum duration of a call, in milliseconds.
+    #[serde(rename = "call_deadline", deserialize_with = "millis::<100, 600_000, _, _>")]
     pub call_deadline_ms: u64,
     /// Maximum duration of a key generation, in milliseconds.
+    #[serde(rename = "dkg_deadline", deserialize_with = "millis::<1_000, DAY, _, _>")]
     pub dkg_deadline_ms: u64,
     /// Single-use presignatures that are kept ready for every set of ECDSA signers with this node;
     /// 0 makes them on demand only.
+    #[serde(deserialize_with = "integer::<0, 1_024, _, _>")]
     pub pool_entries: u64,
     /// Minimum free bytes on the store's file system; below this, nothing new is reserved.
+    #[serde(rename = "free_space", deserialize_with = "size::<0, { 1 << 50 }, _, _>")]
     pub free_bytes: u64,
 }
 
 /// Reconnect and heartbeat timing of the link to the coordinator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct LinkTimes {
     /// Initial reconnect delay, in milliseconds.
+    #[serde(rename = "retry_first", deserialize_with = "millis::<10, MINUTE, _, _>")]
     pub retry_first_ms: u64,
     /// Maximum reconnect delay, in milliseconds.
+    #[serde(rename = "retry_max", deserialize_with = "millis::<10, 600_000, _, _>")]
     pub retry_max_ms: u64,
     /// Interval between unsolicited status frames, in milliseconds.
+    #[serde(rename = "heartbeat", deserialize_with = "millis::<100, 600_000, _, _>")]
     pub heartbeat_ms: u64,
 }
 
 /// Settings for detecting that the node was resumed from a VM snapshot.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Snapshots {
     /// Number of other nodes that must confirm every use of a nonce. With 0, they are asked only
     /// after a pause and need not respond.
+    #[serde(deserialize_with = "integer::<0, 31, _, _>")]
     pub confirmations: u16,
     /// Timeout for their responses, in milliseconds.
+    #[serde(rename = "patience", deserialize_with = "millis::<10, 600_000, _, _>")]
     pub patience_ms: u64,
     /// The device with the hypervisor's generation counter, which must then work. With `None`, the
     /// node uses `/dev/vmclock0` if it can.
@@ -190,25 +200,42 @@ impl Default for LinkTimes {
     }
 }
 
-/// The message for an invalid `export_operators`.
-const INVALID_OPERATORS: &str = "export_operators must be empty, or at least two different Ed25519 public keys of 64 hexadecimal digits with spaces between them";
+/// The keys at the top of the file.
+#[derive(Deserialize)]
+struct TopKeys {
+    #[serde(rename = "schema", deserialize_with = "integer::<1, 1, _, _>")]
+    _schema: u8,
+    #[serde(deserialize_with = "integer::<1, 32, _, _>")]
+    index: u16,
+    cluster: Text,
+    store: Option<Text>,
+    log: Option<Text>,
+    #[serde(default)]
+    import: String,
+    #[serde(default, deserialize_with = "operators")]
+    export_operators: Vec<IdentityPublic>,
+    export_consents: Option<Text>,
+}
 
-/// Parses either no keys or at least two distinct keys.
-fn read_operators(text: &str) -> Option<Vec<IdentityPublic>> {
-    let read = |word: &str| {
-        let mut bytes = [0; 32];
-        hex::decode_to_slice(word, &mut bytes).ok()?;
-        IdentityPublic::from_bytes(&bytes).ok()
-    };
-    let keys: Vec<IdentityPublic> =
-        text.split_whitespace().map(read).collect::<Option<Vec<_>>>()?;
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ClockTable {
+    #[serde(deserialize_with = "millis::<0, MINUTE, _, _>")]
+    backward_tolerance: Option<u64>,
+    #[serde(deserialize_with = "millis::<1_000, DAY, _, _>")]
+    forward_jump: Option<u64>,
+}
 
-    let different: std::collections::BTreeSet<&[u8; 32]> =
-        keys.iter().map(IdentityPublic::as_bytes).collect();
-    if different.len() != keys.len() || keys.len() == 1 {
-        return None;
-    }
-    Some(keys)
+/// Reads either no keys or at least two distinct keys.
+fn operators<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<IdentityPublic>, D::Error> {
+    const RULE: &str = "must be empty, or at least two different Ed25519 public keys of 64 hexadecimal digits with spaces between them";
+    let read = |word: &str| IdentityPublic::from_bytes(&<[u8; 32]>::from_hex(word).ok()?).ok();
+    let keys: Option<Vec<_>> = String::deserialize(input)?.split_whitespace().map(read).collect();
+    keys.filter(|keys| {
+        let different = BTreeSet::from_iter(keys.iter().map(IdentityPublic::as_bytes));
+        different.len() == keys.len() && keys.len() != 1
+    })
+    .ok_or_else(|| D::Error::custom(RULE))
 }
 
 impl Config {
@@ -259,146 +286,53 @@ impl Config {
     /// A configuration is returned only if the list of problems is empty.
     #[must_use]
     pub fn parse(text: &str, base: &Path) -> (Option<Self>, Vec<Problem>) {
-        let mut reader = Reader::new(text);
-        let config = Self::read(&mut reader, base);
-        let problems = reader.finish();
-        if problems.is_empty() { (config, problems) } else { (None, problems) }
+        settings::parse(text, base, |tables| Self::read(tables, base))
     }
 
-    fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
-        let path = |text: String| base.join(text);
-        let schema = reader.integer("", "schema", None, 1, 1);
-        let index = reader.integer("", "index", None, 1, 32);
-        let cluster = reader.text("", "cluster", None).map(path);
-        let store = reader.text("", "store", Some("node.db")).map(path);
-        let log = reader.text("", "log", Some("info"));
-        let import = reader.text("", "import", Some(""));
+    fn read(tables: &mut Tables<'_>, base: &Path) -> Option<Self> {
+        let top: Option<TopKeys> = tables.read("");
+        let store =
+            tables.path(Text::or(top.as_ref().and_then(|top| top.store.clone()), "node.db"));
+        let seals = Seals::read(tables, base, &store);
+        let tls = Tls::read(tables);
+        let limits = tables.read("limits");
+        let clock: Option<ClockTable> = tables.read("clock");
+        let link: Option<LinkTimes> = tables.read("link");
+        let snapshots: Option<Snapshots> = tables.read("snapshots");
+        let metrics = quorate_service::metrics::Settings::read(tables);
+        let audit = quorate_service::record::Settings::read(tables);
+        let backup = BackupSettings::read(tables);
+        if link.is_some_and(|link| link.retry_max_ms < link.retry_first_ms) {
+            tables.refuse("link", "retry_max", "must not be below link.retry_first");
+        }
 
-        let operators = reader.text("", "export_operators", Some(""));
-        let operators = operators.and_then(|text| {
-            let read = read_operators(&text);
-            if read.is_none() {
-                reader.complain("", "export_operators", INVALID_OPERATORS);
-            }
-            read
-        });
-        let consents = reader.text("", "export_consents", Some("consents")).map(path);
-
-        let seals = Seals::read(reader, base, store.as_deref());
-        let ca = reader.text("tls", "ca", None).map(path);
-        let crl = reader.text("tls", "crl", None).map(path);
-        let cert = reader.text("tls", "cert", None).map(path);
-        let key = reader.text("tls", "key", None).map(path);
-
-        let limits = Self::read_limits(reader);
-        let clock = Self::read_clock(reader);
-        let link = Self::read_link(reader);
-        let snapshots = Self::read_snapshots(reader, base);
-        let metrics = quorate_service::metrics::Settings::read(reader, base);
-        let audit = quorate_service::record::Settings::read(reader, base);
-        let backup = BackupSettings::read(reader, base);
-
-        // Every key has been read before the first `?`, so that all problems are reported at once.
-        schema?;
-        let (unlock, seals) = seals?;
+        let (top, (unlock, seals), clock, snapshots) = (top?, seals?, clock?, snapshots?);
+        let default_clock = ClockLimits::default();
         Some(Self {
-            index: u16::try_from(index?).ok()?,
-            cluster: cluster?,
-            store: store?,
-            log: log?,
-            import: import?,
-            export_operators: operators?,
-            export_consents: consents?,
+            index: top.index,
+            cluster: tables.path(top.cluster),
+            store,
+            log: Text::or(top.log, "info"),
+            import: top.import,
+            export_operators: top.export_operators,
+            export_consents: tables.path(Text::or(top.export_consents, "consents")),
             unlock,
             seals,
-            tls: Tls { ca: ca?, crl: crl?, cert: cert?, key: key? },
+            tls: tls?,
             limits: limits?,
-            clock: clock?,
+            clock: ClockLimits::new(
+                clock.backward_tolerance.unwrap_or(default_clock.backward_ms),
+                clock.forward_jump.unwrap_or(default_clock.forward_ms),
+            ),
             link: link?,
-            snapshots: snapshots?,
-            metrics,
+            snapshots: Snapshots {
+                vmclock: tables.optional_path(snapshots.vmclock),
+                kernel_log: tables.optional_path(snapshots.kernel_log),
+                ..snapshots
+            },
+            metrics: metrics?,
             audit: audit?,
             backup,
-        })
-    }
-
-    fn read_limits(reader: &mut Reader<'_>) -> Option<Limits> {
-        let default = Limits::default();
-        let mut count = |key, default, max| reader.integer("limits", key, Some(default), 1, max);
-        let live_intents = count("live_intents", default.live_intents, 10_000_000);
-        let nonces_per_key = count("nonces_per_key", default.nonces_per_key, 65_536);
-        let keys = count("keys", default.keys, 4_000);
-        let dkg_sessions = count("dkg_sessions", default.dkg_sessions, 64);
-        let reshare_sessions = count("reshare_sessions", default.reshare_sessions, 256);
-        let concurrent_calls = count("concurrent_calls", default.concurrent_calls, 65_536);
-
-        let call =
-            reader.duration("limits", "call_deadline", default.call_deadline_ms, 100, 600_000);
-        let dkg =
-            reader.duration("limits", "dkg_deadline", default.dkg_deadline_ms, 1_000, 86_400_000);
-        let pool_entries =
-            reader.integer("limits", "pool_entries", Some(default.pool_entries), 0, 1_024);
-        let reshare_batches = reader.flag("limits", "reshare_batches", default.reshare_batches);
-        let free_bytes = reader.size("limits", "free_space", default.free_bytes, 1 << 50);
-
-        Some(Limits {
-            live_intents: live_intents?,
-            nonces_per_key: nonces_per_key?,
-            keys: keys?,
-            dkg_sessions: dkg_sessions?,
-            reshare_sessions: reshare_sessions?,
-            reshare_batches: reshare_batches?,
-            concurrent_calls: concurrent_calls?,
-            call_deadline_ms: call?,
-            dkg_deadline_ms: dkg?,
-            pool_entries: pool_entries?,
-            free_bytes: free_bytes?,
-        })
-    }
-
-    fn read_clock(reader: &mut Reader<'_>) -> Option<ClockLimits> {
-        let default = ClockLimits::default();
-        let backward =
-            reader.duration("clock", "backward_tolerance", default.backward_ms, 0, 60_000);
-        let forward =
-            reader.duration("clock", "forward_jump", default.forward_ms, 1_000, 86_400_000);
-        Some(ClockLimits::new(backward?, forward?))
-    }
-
-    fn read_link(reader: &mut Reader<'_>) -> Option<LinkTimes> {
-        let default = LinkTimes::default();
-        let first = reader.duration("link", "retry_first", default.retry_first_ms, 10, 60_000);
-        let max = reader.duration("link", "retry_max", default.retry_max_ms, 10, 600_000);
-        let heartbeat = reader.duration("link", "heartbeat", default.heartbeat_ms, 100, 600_000);
-        let times =
-            LinkTimes { retry_first_ms: first?, retry_max_ms: max?, heartbeat_ms: heartbeat? };
-
-        if times.retry_max_ms < times.retry_first_ms {
-            reader.complain(
-                "link",
-                "retry_max",
-                "link.retry_max must not be below link.retry_first",
-            );
-        }
-        Some(times)
-    }
-
-    fn read_snapshots(reader: &mut Reader<'_>, base: &Path) -> Option<Snapshots> {
-        let table = "snapshots";
-        let default = Snapshots::default();
-        let confirmations = Some(default.confirmations.into());
-        let confirmations = reader.integer(table, "confirmations", confirmations, 0, 31);
-        let patience = reader.duration(table, "patience", default.patience_ms, 10, 600_000);
-        let [vmclock, kernel_log] = ["vmclock", "kernel_log"].map(|key| {
-            let text = reader.text(table, key, Some(""))?;
-            Some((!text.is_empty()).then(|| base.join(text)))
-        });
-
-        Some(Snapshots {
-            confirmations: u16::try_from(confirmations?).ok()?,
-            patience_ms: patience?,
-            vmclock: vmclock?,
-            kernel_log: kernel_log?,
         })
     }
 

@@ -3,10 +3,14 @@
 mod defaults;
 mod endpoint;
 
-use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use quorate_host::settings::Reader;
+use quorate_host::settings::{
+    Tables,
+    value::{DAY, MINUTE, Text, converted, duration, integer},
+};
 use quorate_policy::{chain::Chain, installed::networks::is_test_network, payload::MAX_CLAIMS};
+use serde::{Deserialize, Deserializer};
 
 use self::defaults::ChainDefaults;
 pub(crate) use self::endpoint::{Credentials, EndpointSettings};
@@ -15,14 +19,13 @@ use crate::families;
 const MAX_CHAINS: usize = 64;
 const MAX_ENDPOINTS: usize = 256;
 const MAX_ENDPOINTS_PER_CHAIN: usize = 16;
-const DEFAULT_TIMEOUT_MS: u64 = 10_000;
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const DEFAULT_CANCEL_MS: u64 = 600_000;
 const DEFAULT_IN_FLIGHT: u8 = 64;
 /// The HTTP client keeps this many idle connections open.
 const CONNECTIONS: usize = 8;
 const MAX_BLOCK: u64 = 1 << 53;
-const MINUTE_MS: u64 = 60_000;
-const DAY_MS: u64 = 86_400_000;
+const MAX_BATCH: u64 = MAX_CLAIMS as u64;
 
 /// The settings of one chain.
 #[derive(Debug)]
@@ -105,30 +108,77 @@ impl RpcSettings {
         Ok(Self {
             endpoints: endpoints.collect::<Result<_, _>>()?,
             quorum: majority(urls.len()),
-            timeout: Duration::from_millis(DEFAULT_TIMEOUT_MS),
+            timeout: DEFAULT_TIMEOUT,
             connections: CONNECTIONS,
         })
     }
 }
 
-/// Reads all `chain` and `endpoint` tables. The reader collects their problems.
-pub fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSettings>> {
-    let names = reader.tables_below("chain", MAX_CHAINS);
+/// The keys of `[chain.NAME]` apart from `id`. Several defaults depend on the chain.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ChainKeys {
+    #[serde(deserialize_with = "count::<{ MAX_ENDPOINTS_PER_CHAIN as u64 }, _>")]
+    quorum: Option<usize>,
+    #[serde(deserialize_with = "duration::<100, 300_000, _, _>")]
+    timeout: Option<Duration>,
+    #[serde(deserialize_with = "duration::<10, MINUTE, _, _>")]
+    poll_interval: Option<Duration>,
+    #[serde(deserialize_with = "duration::<100, DAY, _, _>")]
+    replace_after: Option<Duration>,
+    #[serde(deserialize_with = "duration::<100, DAY, _, _>")]
+    cancel_after: Option<Duration>,
+    #[serde(deserialize_with = "duration::<0, DAY, _, _>")]
+    batch_wait: Duration,
+    #[serde(deserialize_with = "count::<1024, _>")]
+    max_in_flight: Option<usize>,
+    #[serde(deserialize_with = "count::<MAX_BATCH, _>")]
+    max_batch: Option<usize>,
+    #[serde(deserialize_with = "integer::<1, 100_000, _, _>")]
+    confirmations: Option<u64>,
+    #[serde(deserialize_with = "integer::<0, 1_000_000_000_000_000, _, _>")]
+    min_fee_rate: Option<u64>,
+    #[serde(deserialize_with = "integer::<1, MAX_BLOCK, _, _>")]
+    start_block: Option<u64>,
+    #[serde(deserialize_with = "integer::<1, MAX_BLOCK, _, _>")]
+    skip_to_block: u64,
+    #[serde(deserialize_with = "integer::<0, MAX_BLOCK, _, _>")]
+    allowances_from_block: u64,
+    #[serde(deserialize_with = "count::<32, _>")]
+    concurrent_blocks: Option<usize>,
+    block_receipts: Option<bool>,
+}
+
+fn count<'de, const MAX: u64, D: Deserializer<'de>>(input: D) -> Result<Option<usize>, D::Error> {
+    integer::<1, MAX, _, _>(input).map(Some)
+}
+
+#[derive(Deserialize)]
+struct SupportedChain(#[serde(deserialize_with = "supported_chain")] Chain);
+
+fn supported_chain<'de, D: Deserializer<'de>>(input: D) -> Result<Chain, D::Error> {
+    converted(input, |id| {
+        let chain = Chain::parse(id).ok().filter(|chain| families::factory(*chain).is_some());
+        chain.ok_or("must be a supported chain, such as \"ethereum:1\"")
+    })
+}
+
+/// Reads all `chain` and `endpoint` tables, and leaves out the chains that cannot be read.
+pub fn read_chains(tables: &mut Tables<'_>) -> Vec<Arc<ChainSettings>> {
+    let names = tables.names_below("chain", MAX_CHAINS);
     if names.is_empty() {
-        reader.complain("", "chain", "no chain is configured; add a [chain.NAME] table");
+        tables.complain("", "chain", "no chain is configured; add a [chain.NAME] table");
     }
 
     let mut endpoints = Vec::new();
-    for name in reader.tables_below("endpoint", MAX_ENDPOINTS) {
+    for name in tables.names_below("endpoint", MAX_ENDPOINTS) {
         let table = format!("endpoint.{name}");
-        let chain = reader.text(&table, "chain", None);
-        if chain.as_ref().is_some_and(|chain| !names.contains(chain)) {
-            let message = format!("{table}.chain must be the NAME of a [chain.NAME] table");
-            reader.complain(&table, "chain", message);
+        let endpoint = EndpointSettings::read(tables, name);
+        let Some(Text(chain)) = tables.read_key(&table, "chain") else { continue };
+        if !names.contains(&chain) {
+            tables.refuse(&table, "chain", "must be the NAME of a [chain.NAME] table");
         }
-        if let Some(chain) = chain {
-            endpoints.push((chain, EndpointSettings::read(reader, name, base)));
-        }
+        endpoints.push((chain, endpoint));
     }
 
     let mut chains = Vec::new();
@@ -137,9 +187,9 @@ pub fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSetting
         let own = endpoints.extract_if(.., |(chain, _)| *chain == name);
         let own = own.map(|(_, endpoint)| endpoint).collect();
         let table = format!("chain.{name}");
-        let Some(settings) = read_chain(reader, &table, own) else { continue };
+        let Some(settings) = read_chain(tables, &table, own) else { continue };
         if !seen.insert(settings.chain) {
-            reader.complain(&table, "id", format!("{} is configured twice", settings.chain));
+            tables.complain(&table, "id", format!("{} is configured twice", settings.chain));
         }
         chains.push(Arc::new(settings));
     }
@@ -147,65 +197,39 @@ pub fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSetting
 }
 
 fn read_chain(
-    reader: &mut Reader<'_>,
+    tables: &mut Tables<'_>,
     table: &str,
     endpoints: Vec<Option<EndpointSettings>>,
 ) -> Option<ChainSettings> {
-    let chain = reader.text(table, "id", None).and_then(|id| {
-        let chain = Chain::parse(&id).ok().filter(|chain| families::factory(*chain).is_some());
-        if chain.is_none() {
-            let message = format!("{table}.id must be a supported chain, such as \"ethereum:1\"");
-            reader.complain(table, "id", message);
-        }
-        chain
-    });
-    let rpc = read_rpc(reader, table, chain, endpoints);
-    let defaults = chain.map_or(ChainDefaults::GENERIC, ChainDefaults::of);
+    let chain = tables.read_key(table, "id").map(|SupportedChain(chain)| chain);
+    let keys: ChainKeys = tables.read(table)?;
+    let rpc = check_rpc(tables, table, &keys, chain, endpoints)?;
 
-    let mut duration = |key, default, min, max| {
-        reader.duration(table, key, default, min, max).map(Duration::from_millis)
-    };
-    let poll_interval = duration("poll_interval", defaults.poll_ms, 10, MINUTE_MS);
-    let replace_after = duration("replace_after", defaults.replace_ms, 100, DAY_MS);
-    let cancel_after = duration("cancel_after", DEFAULT_CANCEL_MS, 100, DAY_MS);
-    let batch_wait = duration("batch_wait", 0, 0, DAY_MS);
-
-    // A default of zero that is below the minimum stands for a missing key.
-    let mut integer = |key, default, min, max| reader.integer(table, key, Some(default), min, max);
-    let max_in_flight = integer("max_in_flight", DEFAULT_IN_FLIGHT.into(), 1, 1024);
-    let max_batch = integer("max_batch", MAX_CLAIMS.into(), 1, MAX_CLAIMS.into());
-    let confirmations = integer("confirmations", 0, 1, 100_000);
-    let min_fee_rate = integer("min_fee_rate", defaults.min_fee_rate, 0, 1_000_000_000_000_000);
-    let start_block = integer("start_block", 0, 1, MAX_BLOCK);
-    let skip_to_block = integer("skip_to_block", 0, 1, MAX_BLOCK);
-    let allowances_from_block = integer("allowances_from_block", 0, 0, MAX_BLOCK);
-    let concurrent_blocks = integer("concurrent_blocks", defaults.concurrent_blocks.into(), 1, 32);
-    let block_receipts = reader.flag(table, "block_receipts", true);
-
-    let concurrent_blocks = usize::try_from(concurrent_blocks?).ok()?;
+    let defaults = ChainSettings::with_defaults(chain?, rpc);
+    let concurrent_blocks = keys.concurrent_blocks.unwrap_or(defaults.concurrent_blocks);
     Some(ChainSettings {
-        chain: chain?,
-        rpc: RpcSettings { connections: CONNECTIONS.max(concurrent_blocks), ..rpc? },
-        block_time: defaults.block_ms.map(Duration::from_millis),
-        poll_interval: poll_interval?,
-        replace_after: replace_after?,
-        cancel_after: cancel_after?,
-        max_in_flight: usize::try_from(max_in_flight?).ok()?,
-        confirmations: Some(confirmations?).filter(|depth| *depth > 0),
-        min_fee_rate: min_fee_rate?,
-        max_batch: usize::try_from(max_batch?).ok()?,
-        batch_wait: batch_wait?,
-        start_block: Some(start_block?).filter(|block| *block > 0),
-        skip_to_block: skip_to_block?,
-        allowances_from_block: allowances_from_block?,
+        rpc: RpcSettings { connections: CONNECTIONS.max(concurrent_blocks), ..defaults.rpc },
+        poll_interval: keys.poll_interval.unwrap_or(defaults.poll_interval),
+        replace_after: keys.replace_after.unwrap_or(defaults.replace_after),
+        cancel_after: keys.cancel_after.unwrap_or(defaults.cancel_after),
+        max_in_flight: keys.max_in_flight.unwrap_or(defaults.max_in_flight),
+        confirmations: keys.confirmations,
+        min_fee_rate: keys.min_fee_rate.unwrap_or(defaults.min_fee_rate),
+        max_batch: keys.max_batch.unwrap_or(defaults.max_batch),
+        batch_wait: keys.batch_wait,
+        start_block: keys.start_block,
+        skip_to_block: keys.skip_to_block,
+        allowances_from_block: keys.allowances_from_block,
         concurrent_blocks,
-        block_receipts: block_receipts?,
+        block_receipts: keys.block_receipts.unwrap_or(defaults.block_receipts),
+        ..defaults
     })
 }
 
-fn read_rpc(
-    reader: &mut Reader<'_>,
+fn check_rpc(
+    tables: &mut Tables<'_>,
     table: &str,
+    keys: &ChainKeys,
     chain: Option<Chain>,
     endpoints: Vec<Option<EndpointSettings>>,
 ) -> Option<RpcSettings> {
@@ -214,13 +238,10 @@ fn read_rpc(
         let message = format!(
             "[{table}] needs 1 to {MAX_ENDPOINTS_PER_CHAIN} [endpoint.NAME] tables that name it"
         );
-        reader.complain(table, "id", message);
+        tables.complain(table, "id", message);
+    } else if keys.quorum.is_some_and(|quorum| quorum > count) {
+        tables.refuse(table, "quorum", format_args!("must be a whole number from 1 to {count}"));
     }
-
-    let most = u64::try_from(count.max(1)).unwrap_or(1);
-    // Zero stands for a missing key.
-    let quorum = reader.integer(table, "quorum", Some(0), 1, most);
-    let timeout = reader.duration(table, "timeout", DEFAULT_TIMEOUT_MS, 100, 300_000);
 
     let endpoints: Vec<EndpointSettings> = endpoints.into_iter().collect::<Option<_>>()?;
     for (index, endpoint) in endpoints.iter().enumerate() {
@@ -230,27 +251,26 @@ fn read_rpc(
             let name = &endpoint.name;
             let message =
                 format!("endpoints {} and {name} have the same URL; remove one", twin.name);
-            reader.complain(&format!("endpoint.{name}"), "url", message);
+            tables.complain(&format!("endpoint.{name}"), "url", message);
         }
     }
 
     // A provider that is believed alone could forge a deposit, or the outcome of a transfer.
     if let [only] = endpoints.as_slice()
         && !only.is_local()
-        && quorum == Some(0)
+        && keys.quorum.is_none()
         && chain.is_some_and(|chain| !is_test_network(chain))
     {
         let message = format!(
             "[{table}] has one endpoint, which could report false payments; add independent ones, or set quorum = 1 if it is your own node"
         );
-        reader.complain(table, "id", message);
+        tables.complain(table, "id", message);
     }
 
-    let quorum = usize::try_from(quorum?).ok()?;
     Some(RpcSettings {
         endpoints,
-        quorum: if quorum == 0 { majority(count) } else { quorum },
-        timeout: Duration::from_millis(timeout?),
+        quorum: keys.quorum.unwrap_or_else(|| majority(count)),
+        timeout: keys.timeout.unwrap_or(DEFAULT_TIMEOUT),
         connections: CONNECTIONS,
     })
 }

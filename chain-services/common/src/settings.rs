@@ -9,10 +9,14 @@ use std::{
     sync::Arc,
 };
 
-use quorate_host::settings::{Problem, Reader};
+use quorate_host::settings::{
+    self, Problem, Tables, Tls,
+    value::{Text, converted, integer},
+};
 use quorate_policy::id::MachineId;
 use quorate_service::metrics;
 use quorate_tls::config::Files;
+use serde::{Deserialize, Deserializer};
 
 pub use self::watch::{BookSettings, WatchSettings};
 use quorate_chain_access::{
@@ -47,10 +51,7 @@ pub struct Config {
 impl Config {
     /// Parses a configuration and reads its endpoints' secret files. Returns all problems.
     pub fn examine_text(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
-        let mut reader = Reader::new(text);
-        let config = Self::read(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
-        let mut problems = reader.finish();
-
+        let (config, mut problems) = settings::parse(text, folder_of(path), Self::read);
         if let Some(config) = &config {
             problems.extend(config.metrics.check_files());
             if let Some(watch) = &config.watch {
@@ -60,72 +61,89 @@ impl Config {
         (config, problems)
     }
 
-    fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
-        let mut path = |table, key, default| reader.text(table, key, default).map(|p| base.join(p));
-        let key = path("", "key", None);
-        let cluster = path("", "cluster", None);
-        let journal = path("", "journal", Some("journal.db"));
-        let [ca, crl, cert, tls_key] =
-            ["ca", "crl", "cert", "key"].map(|key| path("tls", key, None));
+    fn read(tables: &mut Tables<'_>) -> Option<Self> {
+        let top: Option<TopKeys> = tables.read("");
+        let journal =
+            tables.path(Text::or(top.as_ref().and_then(|top| top.journal.clone()), "journal.db"));
+        let tls = Tls::read(tables);
+        let top_up = read_initiator(tables, "top_up");
+        let watch = if tables.has("watch") { WatchSettings::read(tables, &journal) } else { None };
+        let metrics = metrics::Settings::read(tables);
+        let chains = read_chains(tables);
 
-        let id = identifier(reader, "", "id");
-        let log = reader.text("", "log", Some("info"));
-
-        let top_up = read_initiator(reader, "top_up", base);
-        let mut watch = None;
-        if reader.has_table("watch") {
-            watch = WatchSettings::read(reader, base, journal.as_deref().unwrap_or(base));
-        }
-
-        let concurrency = reader.integer("", "max_concurrent_attempts", Some(8), 1, 256);
-        let metrics = metrics::Settings::read(reader, base);
-        let chains = read_chains(reader, base);
-
+        let (top, Tls { ca, crl, cert, key, .. }) = (top?, tls?);
         Some(Self {
-            id: id?,
-            key: key?,
-            cluster: cluster?,
-            journal: journal?,
-            log: log?,
-            tls: Files { ca: ca?, crl: crl?, cert: cert?, key: tls_key? },
+            id: top.id,
+            key: tables.path(top.key),
+            cluster: tables.path(top.cluster),
+            journal,
+            log: Text::or(top.log, "info"),
+            tls: Files { ca, crl, cert, key },
             top_up,
             watch,
-            max_concurrent_attempts: usize::try_from(concurrency?).ok()?,
-            metrics,
+            max_concurrent_attempts: top.max_concurrent_attempts,
+            metrics: metrics?,
             chains,
         })
     }
 }
 
+/// The keys at the top of the file.
+#[derive(Deserialize)]
+struct TopKeys {
+    #[serde(deserialize_with = "machine_id")]
+    id: String,
+    key: Text,
+    cluster: Text,
+    journal: Option<Text>,
+    log: Option<Text>,
+    #[serde(default = "default_attempts", deserialize_with = "integer::<1, 256, _, _>")]
+    max_concurrent_attempts: usize,
+}
+
+const fn default_attempts() -> usize {
+    8
+}
+
 /// Reads the endpoints of a relayer's or watcher's configuration, or of a file with only its
 /// `chain` and `endpoint` tables. Returns all problems.
 pub fn examine_endpoints(path: &Path, text: &str) -> (Option<ChainAccess>, Vec<Problem>) {
-    let mut reader = Reader::new(text);
-    if reader.has_table("tls") {
-        let (config, problems) = Config::examine_text(path, text);
-        return (config.map(|config| ChainAccess::new(config.chains)), problems);
+    let mut is_service = false;
+    let endpoints = settings::parse(text, folder_of(path), |tables| {
+        is_service = tables.has("tls");
+        (!is_service).then(|| ChainAccess::new(read_chains(tables)))
+    });
+    if !is_service {
+        return endpoints;
     }
 
-    let chains = read_chains(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
-    (Some(ChainAccess::new(chains)), reader.finish())
+    let (config, problems) = Config::examine_text(path, text);
+    (config.map(|config| ChainAccess::new(config.chains)), problems)
+}
+
+fn folder_of(path: &Path) -> &Path {
+    path.parent().unwrap_or_else(|| Path::new("."))
+}
+
+#[derive(Deserialize)]
+struct InitiatorTable {
+    #[serde(deserialize_with = "machine_id")]
+    initiator: String,
+    key: Text,
 }
 
 /// Reads an optional table that names an initiator and the file of its key.
-fn read_initiator(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<(String, PathBuf)> {
-    if !reader.has_table(table) {
+fn read_initiator(tables: &mut Tables<'_>, table: &str) -> Option<(String, PathBuf)> {
+    if !tables.has(table) {
         return None;
     }
-    // Both keys are read before the first `?`, so that the reader collects all problems.
-    let key = reader.text(table, "key", None);
-    let id = identifier(reader, table, "initiator");
-    Some((id?, base.join(key?)))
+    let InitiatorTable { initiator, key } = tables.read(table)?;
+    Some((initiator, tables.path(key)))
 }
 
-fn identifier(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<String> {
-    let text = reader.text(table, key, None)?;
-    if MachineId::parse(&text).is_err() {
-        reader.complain(table, key, format!("{key} must be 1 to 64 characters of a-z 0-9 . _ : -"));
-        return None;
-    }
-    Some(text)
+fn machine_id<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    converted(input, |text| match MachineId::parse(text) {
+        Ok(_) => Ok(text.to_owned()),
+        Err(_) => Err("must be 1 to 64 characters of a-z 0-9 . _ : -"),
+    })
 }

@@ -16,7 +16,7 @@ mod root;
 use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_host::settings::{ConfigError, Reader};
+use quorate_host::settings::{self, ConfigError, Tables, value::Text};
 use quorate_io::bounded::TLS_FILE;
 
 pub use self::{
@@ -64,31 +64,28 @@ fn is_file_of(path: &Path, format: &str) -> bool {
 fn parse<T>(
     path: &Path,
     text: &str,
-    fields: impl FnOnce(&mut Reader<'_>) -> Option<T>,
+    fields: impl FnOnce(&mut Tables<'_>) -> Option<T>,
 ) -> Result<T> {
-    let mut reader = Reader::new(text);
-    let _checked_by_caller = reader.text("", "format", None);
-    let value = fields(&mut reader);
-    let mut problems = reader.finish();
+    let (value, mut problems) = settings::parse(text, path, |tables| {
+        let _checked_by_caller: Option<Text> = tables.read_key("", "format");
+        fields(tables)
+    });
     // A message may quote a key of the file, which must not add lines to the output.
     for problem in &mut problems {
         problem.message = problem.message.replace('\n', " ");
     }
 
-    match value {
-        Some(value) if problems.is_empty() => Ok(value),
-        _ => Err(Error::invalid(ConfigError::new(path, problems)).hint(CHANGED_HINT)),
-    }
+    value.ok_or_else(|| Error::invalid(ConfigError::new(path, problems)).hint(CHANGED_HINT))
 }
 
 /// Reads and converts a string field.
 fn field<T, E: std::fmt::Display>(
-    reader: &mut Reader<'_>,
+    tables: &mut Tables<'_>,
     key: &str,
     convert: impl FnOnce(&str) -> Result<T, E>,
 ) -> Option<T> {
-    let converted = convert(&reader.text("", key, None)?);
-    converted.map_err(|error| reader.complain("", key, format!("{key}: {error}"))).ok()
+    let Text(text) = tables.read_key("", key)?;
+    tables.check("", key, convert(&text))
 }
 
 /// Fails if `path` holds anything but an earlier file of this format.

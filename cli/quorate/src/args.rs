@@ -2,7 +2,7 @@
 
 pub(crate) mod address;
 pub(crate) mod allowance;
-mod amount;
+pub(crate) mod amount;
 pub(crate) mod audit;
 mod backup;
 pub(crate) mod books;

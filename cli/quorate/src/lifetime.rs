@@ -9,7 +9,7 @@ use quorate_policy::intent::MAX_LIFETIME_MS;
 /// The flag's default.
 pub(crate) const AUTO: &str = "auto";
 /// The parsed form of [`AUTO`].
-const UNSTATED: u64 = 0;
+pub(crate) const UNSTATED: u64 = 0;
 
 /// Parses the flag's value into seconds.
 pub(crate) fn parse(text: &str) -> Result<u64, String> {

@@ -11,14 +11,20 @@ use std::{
 };
 
 use quorate_coordinator_store::store::{books::BookChoice, postgres::Address};
-pub use quorate_host::settings::{ConfigError, Problem};
+pub use quorate_host::settings::{ConfigError, Problem, Tls};
 use quorate_host::{
     secrets::{SecretOwner, check_secret},
-    settings::{Reader, check_public_file, check_readable, public_file, read_text},
+    settings::{
+        self, Tables, check_public_file, check_readable, public_file, read_text,
+        value::{
+            DAY, HOUR, MINUTE, Text, converted, duration, integer, listen, millis, size, text,
+        },
+    },
 };
 use quorate_policy::time::parse_utc;
 use quorate_proto::limits::ANSWER;
 use quorate_tls::{config::Files, web::WebAcceptor};
+use serde::{Deserialize, Deserializer};
 
 pub(crate) use self::books::is_book_id;
 pub use self::http::{Http, HttpTls, Origin, Proxies, is_this_machine};
@@ -27,8 +33,10 @@ mod books;
 mod explorers;
 mod http;
 
-const DEFAULT_RETENTION_MS: u64 = 400 * 86_400_000;
-const MAX_RETENTION_MS: u64 = 36_500 * 86_400_000;
+const DEFAULT_RETENTION_MS: u64 = 400 * DAY;
+const MAX_RETENTION_MS: u64 = 36_500 * DAY;
+/// A limit on unread responses must fit the largest response.
+const MIN_UNREAD: u64 = ANSWER as u64;
 
 /// A database URL. It may contain a password, so its debug output is redacted.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -58,88 +66,103 @@ impl core::fmt::Debug for DatabaseUrl {
     }
 }
 
-/// Certificates for the cluster's mutual TLS, all PEM.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Tls {
-    /// Certificate authority of the cluster.
-    pub ca: PathBuf,
-    /// Revocation list of that authority.
-    pub crl: PathBuf,
-    /// This coordinator's certificate chain.
-    pub cert: PathBuf,
-    /// Its private key; mode 0600.
-    pub key: PathBuf,
-}
-
 /// Limits on the load that callers can cause.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Limits {
     /// Calls per second and client certificate, sustained.
+    #[serde(deserialize_with = "integer::<1, 1_000_000, _, _>")]
     pub requests_per_second: u32,
     /// Burst of calls per client certificate.
+    #[serde(deserialize_with = "integer::<1, 1_000_000, _, _>")]
     pub burst: u32,
     /// Maximum number of unfinished requests, without transfers.
+    #[serde(deserialize_with = "integer::<1, 1_000_000, _, _>")]
     pub live_requests: usize,
     /// Maximum number of transfers that accept attempts.
+    #[serde(deserialize_with = "integer::<1, 1_000_000, _, _>")]
     pub(crate) open_transfers: usize,
     /// Maximum number of requests that are being signed.
+    #[serde(deserialize_with = "integer::<1, 65_536, _, _>")]
     pub(crate) signing_requests: usize,
     /// Maximum number of concurrent calls.
+    #[serde(deserialize_with = "integer::<1, 65_536, _, _>")]
     pub concurrent_calls: usize,
     /// Open connections, nodes included.
+    #[serde(deserialize_with = "integer::<4, 65_536, _, _>")]
     pub connections: usize,
     /// Open `WatchRequest` streams.
+    #[serde(deserialize_with = "integer::<1, 65_536, _, _>")]
     pub watchers: usize,
     /// Maximum bytes of unread responses per client certificate.
+    #[serde(deserialize_with = "size::<MIN_UNREAD, { 1 << 40 }, _, _>")]
     pub unread: usize,
     /// Maximum bytes of unread responses over all client certificates.
+    #[serde(deserialize_with = "size::<MIN_UNREAD, { 1 << 40 }, _, _>")]
     pub unread_total: usize,
     /// Time that `Submit` waits for a signature that needs no approval.
+    #[serde(deserialize_with = "duration::<0, MINUTE, _, _>")]
     pub submit_wait: Duration,
     /// The longest time one call may take.
+    #[serde(deserialize_with = "duration::<1_000, 600_000, _, _>")]
     pub call_timeout: Duration,
     /// Time allowed at shutdown for signatures in progress.
+    #[serde(deserialize_with = "duration::<0, 600_000, _, _>")]
     pub drain: Duration,
 }
 
 /// Timing of signatures and of nonce pools.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Signing {
     /// Time after which a node that has not responded is skipped.
+    #[serde(deserialize_with = "duration::<50, MINUTE, _, _>")]
     pub answer_timeout: Duration,
     /// Time after which a second signer set is tried in parallel with a slow one.
+    #[serde(deserialize_with = "duration::<10, MINUTE, _, _>")]
     pub late_after: Duration,
     /// Initial retry delay, in milliseconds.
+    #[serde(rename = "retry_first", deserialize_with = "millis::<10, MINUTE, _, _>")]
     pub retry_first_ms: u64,
     /// Maximum retry delay, in milliseconds.
+    #[serde(rename = "retry_max", deserialize_with = "millis::<10, 600_000, _, _>")]
     pub retry_max_ms: u64,
     /// Unused commitments below which more are fetched, per key and node.
+    #[serde(deserialize_with = "integer::<1, 4_096, _, _>")]
     pub nonces_low: usize,
     /// Unused commitments kept, per key and node.
+    #[serde(deserialize_with = "integer::<2, 8_192, _, _>")]
     pub nonces_high: usize,
     /// A signer set's invalid signatures are ignored if the last one predates this time, in Unix
     /// milliseconds. An operator sets it after investigating, to try the set again.
+    #[serde(rename = "forgive_failures_before", deserialize_with = "utc")]
     pub forgive_failures_before_ms: u64,
 }
 
 /// Timing and bounds of the links to nodes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Links {
     /// Time after which an unauthenticated link is dropped.
+    #[serde(deserialize_with = "duration::<100, MINUTE, _, _>")]
     pub hello_timeout: Duration,
     /// Interval between status requests.
+    #[serde(deserialize_with = "duration::<100, MINUTE, _, _>")]
     pub heartbeat: Duration,
     /// Time after which an unresponsive node is disconnected.
+    #[serde(deserialize_with = "duration::<100, 300_000, _, _>")]
     pub heartbeat_timeout: Duration,
     /// Time for which transfers wait for a quota holder that has disconnected.
+    #[serde(deserialize_with = "duration::<0, 600_000, _, _>")]
     pub restart_grace: Duration,
     /// Maximum number of frames queued for one node.
+    #[serde(deserialize_with = "integer::<16, 65_536, _, _>")]
     pub queue: usize,
     /// Maximum duration of a key generation.
+    #[serde(deserialize_with = "duration::<1_000, HOUR, _, _>")]
     pub dkg_timeout: Duration,
 }
 
@@ -153,14 +176,18 @@ impl Links {
 }
 
 /// Retention periods and the archive location.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Retention {
     /// Finished requests, in milliseconds after their last change.
+    #[serde(rename = "requests", deserialize_with = "millis::<HOUR, MAX_RETENTION_MS, _, _>")]
     pub requests_ms: u64,
     /// Rows of the event table, in milliseconds.
+    #[serde(rename = "events", deserialize_with = "millis::<HOUR, MAX_RETENTION_MS, _, _>")]
     pub events_ms: u64,
     /// The folder for archived rows.
+    #[serde(deserialize_with = "text")]
     pub archive: PathBuf,
 }
 
@@ -314,10 +341,7 @@ impl Config {
     /// A configuration is returned only if the list of problems is empty.
     #[must_use]
     pub fn parse(text: &str, base: &Path) -> (Option<Self>, Vec<Problem>) {
-        let mut reader = Reader::new(text);
-        let config = read(&mut reader, base);
-        let problems = reader.finish();
-        if problems.is_empty() { (config, problems) } else { (None, problems) }
+        settings::parse(text, base, |tables| read(tables, base))
     }
 
     /// Returns the TLS files of the HTTP listener, if it terminates TLS itself.
@@ -372,216 +396,71 @@ impl Config {
     }
 }
 
-fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
-    let path = |text: String| base.join(text);
+/// The keys at the top of the file.
+#[derive(Deserialize)]
+struct TopKeys {
+    #[serde(rename = "schema", deserialize_with = "integer::<1, 1, _, _>")]
+    _schema: u8,
+    cluster: Text,
+    #[serde(default, deserialize_with = "listen")]
+    listen: Option<SocketAddr>,
+    store: Option<Text>,
+    #[serde(default)]
+    postgres: String,
+    postgres_ca: Option<PathBuf>,
+    log: Option<Text>,
+}
 
-    let schema = reader.integer("", "schema", None, 1, 1);
-    let cluster = reader.text("", "cluster", None).map(path);
-    let listen = read_listen(reader, "", Some("127.0.0.1:7443"));
-    let store = reader.text("", "store", Some("coordinator.db")).map(path);
-    let postgres = reader.text("", "postgres", Some(""));
-    let authority = reader.text("", "postgres_ca", Some(""));
-    let log = reader.text("", "log", Some("info"));
+fn read(tables: &mut Tables<'_>, base: &Path) -> Option<Config> {
+    let top: Option<TopKeys> = tables.read("");
+    let tls = Tls::read(tables);
+    let limits = tables.read("limits");
+    let signing = read_signing(tables);
+    let links = tables.read("links");
+    let retention: Option<Retention> = tables.read("retention");
+    let audit = quorate_service::record::Settings::read(tables);
+    let http = http::read(tables);
+    let metrics = quorate_service::metrics::Settings::read(tables);
+    let gate = if tables.has("gate") { quorate_http::Target::read(tables, "gate") } else { None };
+    let explorers = explorers::read(tables);
+    let books = books::read(tables);
 
-    let ca = reader.text("tls", "ca", None).map(path);
-    let crl = reader.text("tls", "crl", None).map(path);
-    let cert = reader.text("tls", "cert", None).map(path);
-    let key = reader.text("tls", "key", None).map(path);
-
-    let limits = read_limits(reader);
-    let signing = read_signing(reader);
-    let links = read_links(reader);
-    let retention = read_retention(reader, base);
-    let audit = quorate_service::record::Settings::read(reader, base);
-    let http = http::read(reader, base);
-    let metrics = quorate_service::metrics::Settings::read(reader, base);
-    let gate = if reader.has_table("gate") {
-        quorate_http::Target::read(reader, "gate", base)
-    } else {
-        None
-    };
-    let explorers = explorers::read(reader);
-    let books = books::read(reader);
-
-    schema?;
+    let (top, retention) = (top?, retention?);
     Some(Config {
-        cluster: cluster?,
-        listen: listen?,
-        store: store?,
-        postgres: DatabaseUrl { text: postgres?, base: base.to_owned() },
-        postgres_ca: match authority? {
-            none if none.is_empty() => PathBuf::new(),
-            file => path(file),
-        },
-        log: log?,
-        tls: Tls { ca: ca?, crl: crl?, cert: cert?, key: key? },
+        cluster: tables.path(top.cluster),
+        listen: top.listen.unwrap_or_else(|| ([127, 0, 0, 1], 7443).into()),
+        store: tables.path(Text::or(top.store, "coordinator.db")),
+        postgres: DatabaseUrl { text: top.postgres, base: base.to_owned() },
+        postgres_ca: tables.optional_path(top.postgres_ca).unwrap_or_default(),
+        log: Text::or(top.log, "info"),
+        tls: tls?,
         limits: limits?,
         signing: signing?,
         links: links?,
-        retention: retention?,
+        retention: Retention { archive: tables.path(retention.archive), ..retention },
         audit: audit?,
         http,
-        metrics,
+        metrics: metrics?,
         gate,
         explorers,
-        books,
+        books: books?,
     })
 }
 
-fn read_retention(reader: &mut Reader<'_>, base: &Path) -> Option<Retention> {
-    let defaults = Retention::default();
-    let mut period =
-        |key, default| reader.duration("retention", key, default, 3_600_000, MAX_RETENTION_MS);
-    let requests_ms = period("requests", defaults.requests_ms);
-    let events_ms = period("events", defaults.events_ms);
-    let archive = reader.text("retention", "archive", defaults.archive.to_str());
-    Some(Retention {
-        requests_ms: requests_ms?,
-        events_ms: events_ms?,
-        archive: base.join(archive?),
-    })
-}
-
-fn read_listen(reader: &mut Reader<'_>, table: &str, default: Option<&str>) -> Option<SocketAddr> {
-    let text = reader.text(table, "listen", default)?;
-    reader.listen_address(table, &text, "127.0.0.1:7443")
-}
-
-fn count(
-    reader: &mut Reader<'_>,
-    table: &str,
-    key: &str,
-    default: usize,
-    min: u64,
-    max: u64,
-) -> Option<usize> {
-    let default = u64::try_from(default).ok();
-    let value = reader.integer(table, key, default, min, max)?;
-    usize::try_from(value).ok()
-}
-
-fn rate(reader: &mut Reader<'_>, key: &str, default: u32) -> Option<u32> {
-    let value = reader.integer("limits", key, Some(u64::from(default)), 1, 1_000_000)?;
-    u32::try_from(value).ok()
-}
-
-fn millis(
-    reader: &mut Reader<'_>,
-    (table, key): (&str, &str),
-    default: Duration,
-    min: u64,
-    max: u64,
-) -> Option<Duration> {
-    let default = u64::try_from(default.as_millis()).ok()?;
-    let value = reader.duration(table, key, default, min, max)?;
-    Some(Duration::from_millis(value))
-}
-
-/// Reads a limit on unread responses, which must fit the largest response.
-fn unread_limit(reader: &mut Reader<'_>, key: &str, default: usize) -> Option<usize> {
-    let value = reader.size("limits", key, u64::try_from(default).ok()?, 1 << 40)?;
-    let value = usize::try_from(value).ok()?;
-    if value < ANSWER {
-        let message = format!("limits.{key} must be at least {}MiB", ANSWER >> 20);
-        reader.complain("limits", key, message);
-    }
-    Some(value)
-}
-
-fn read_limits(reader: &mut Reader<'_>) -> Option<Limits> {
-    let base = Limits::default();
-    let requests_per_second = rate(reader, "requests_per_second", base.requests_per_second);
-    let burst = rate(reader, "burst", base.burst);
-    let live = count(reader, "limits", "live_requests", base.live_requests, 1, 1_000_000);
-    let transfers = count(reader, "limits", "open_transfers", base.open_transfers, 1, 1_000_000);
-    let signing = count(reader, "limits", "signing_requests", base.signing_requests, 1, 65_536);
-    let calls = count(reader, "limits", "concurrent_calls", base.concurrent_calls, 1, 65_536);
-    let connections = count(reader, "limits", "connections", base.connections, 4, 65_536);
-    let watchers = count(reader, "limits", "watchers", base.watchers, 1, 65_536);
-
-    let unread = unread_limit(reader, "unread", base.unread);
-    let unread_total = unread_limit(reader, "unread_total", base.unread_total);
-    let wait = millis(reader, ("limits", "submit_wait"), base.submit_wait, 0, 60_000);
-    let call = millis(reader, ("limits", "call_timeout"), base.call_timeout, 1_000, 600_000);
-    let drain = millis(reader, ("limits", "drain"), base.drain, 0, 600_000);
-
-    Some(Limits {
-        requests_per_second: requests_per_second?,
-        burst: burst?,
-        live_requests: live?,
-        open_transfers: transfers?,
-        signing_requests: signing?,
-        concurrent_calls: calls?,
-        connections: connections?,
-        watchers: watchers?,
-        unread: unread?,
-        unread_total: unread_total?,
-        submit_wait: wait?,
-        call_timeout: call?,
-        drain: drain?,
-    })
-}
-
-fn read_signing(reader: &mut Reader<'_>) -> Option<Signing> {
-    let base = Signing::default();
-    let answer = millis(reader, ("signing", "answer_timeout"), base.answer_timeout, 50, 60_000);
-    let late = millis(reader, ("signing", "late_after"), base.late_after, 10, 60_000);
-    let first = reader.duration("signing", "retry_first", base.retry_first_ms, 10, 60_000);
-    let max = reader.duration("signing", "retry_max", base.retry_max_ms, 10, 600_000);
-    let low = count(reader, "signing", "nonces_low", base.nonces_low, 1, 4_096);
-    let high = count(reader, "signing", "nonces_high", base.nonces_high, 2, 8_192);
-
-    let forgive = reader.text("signing", "forgive_failures_before", Some("1970-01-01T00:00:00Z"));
-    let forgive_failures_before_ms = match parse_utc(&forgive?) {
-        Ok(instant_ms) => instant_ms,
-        Err(error) => {
-            let message = format!("signing.forgive_failures_before: {error}");
-            reader.complain("signing", "forgive_failures_before", message);
-            0
-        }
-    };
-
-    let signing = Signing {
-        forgive_failures_before_ms,
-        answer_timeout: answer?,
-        late_after: late?,
-        retry_first_ms: first?,
-        retry_max_ms: max?,
-        nonces_low: low?,
-        nonces_high: high?,
-    };
-
+fn read_signing(tables: &mut Tables<'_>) -> Option<Signing> {
+    let signing: Signing = tables.read("signing")?;
     if signing.late_after > signing.answer_timeout {
-        let message = "signing.late_after must not be above signing.answer_timeout";
-        reader.complain("signing", "late_after", message);
+        tables.refuse("signing", "late_after", "must not be above signing.answer_timeout");
     }
     if signing.retry_max_ms < signing.retry_first_ms {
-        let message = "signing.retry_max must not be below signing.retry_first";
-        reader.complain("signing", "retry_max", message);
+        tables.refuse("signing", "retry_max", "must not be below signing.retry_first");
     }
     if signing.nonces_high <= signing.nonces_low {
-        let message = "signing.nonces_high must be above signing.nonces_low";
-        reader.complain("signing", "nonces_high", message);
+        tables.refuse("signing", "nonces_high", "must be above signing.nonces_low");
     }
-
     Some(signing)
 }
 
-fn read_links(reader: &mut Reader<'_>) -> Option<Links> {
-    let base = Links::default();
-    let hello = millis(reader, ("links", "hello_timeout"), base.hello_timeout, 100, 60_000);
-    let beat = millis(reader, ("links", "heartbeat"), base.heartbeat, 100, 60_000);
-    let name = ("links", "heartbeat_timeout");
-    let timeout = millis(reader, name, base.heartbeat_timeout, 100, 300_000);
-    let grace = millis(reader, ("links", "restart_grace"), base.restart_grace, 0, 600_000);
-    let queue = count(reader, "links", "queue", base.queue, 16, 65_536);
-    let dkg = millis(reader, ("links", "dkg_timeout"), base.dkg_timeout, 1_000, 3_600_000);
-    Some(Links {
-        hello_timeout: hello?,
-        heartbeat: beat?,
-        heartbeat_timeout: timeout?,
-        restart_grace: grace?,
-        queue: queue?,
-        dkg_timeout: dkg?,
-    })
+fn utc<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
+    converted(input, parse_utc)
 }

@@ -187,7 +187,7 @@ pub(crate) struct InitArgs {
     #[arg(long = "origin", value_name = "URL")]
     pub(crate) origins: Vec<String>,
     /// The address and port for devices.
-    #[arg(long, value_name = "ADDRESS", default_value = crate::config::DEFAULT_LISTEN)]
+    #[arg(long, value_name = "ADDRESS", default_value_t = crate::config::DEFAULT_LISTEN.to_string())]
     pub(crate) listen: String,
     /// An existing folder on another file system, which gets an encrypted copy of every wallet.
     #[arg(long, value_name = "FOLDER")]

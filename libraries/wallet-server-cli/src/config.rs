@@ -1,21 +1,26 @@
 //! The configuration file.
 
-mod limits;
 mod login;
 mod services;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hyper::Uri;
 use quorate_file_guard::disk::folder_of;
-use quorate_host::settings::{ConfigError, Reader};
+use quorate_host::settings::value::{
+    DAY, Text, converted, duration, integer, list, listen, optional, optional_listen,
+};
+use quorate_host::settings::{self, ConfigError, Tables};
 use quorate_io::{bounded, text};
 use quorate_keystore::{DEVICE_KINDS, Device, Places, UntrustedPath};
 use quorate_wallet_server::ServerConfig;
-use quorate_wallet_server::review::ReviewerBuilder;
+use quorate_wallet_server::review::{
+    AssetSettings, LimitSettings, ReviewSettings, Reviewer, ReviewerBuilder,
+};
+use serde::{Deserialize, Deserializer, de::Error as _};
 use tracing::Level;
 
 pub(crate) use self::services::{DatabaseSettings, HookSettings};
@@ -25,9 +30,9 @@ use crate::login::LoginSettings;
 use crate::webhook::WebhookSettings;
 
 pub(crate) const DEFAULT_FILE: &str = "wallet-server.toml";
-pub(crate) const DEFAULT_LISTEN: &str = "127.0.0.1:8080";
+pub(crate) const DEFAULT_LISTEN: SocketAddr =
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 pub(crate) const WALLETS_PATH: &str = "/v1/wallets";
-const DAY_MS: u64 = 86_400_000;
 const MAX_SEALS: usize = 8;
 
 pub(crate) struct Config {
@@ -52,12 +57,30 @@ pub(crate) struct Config {
     pub(crate) replica_ca: Option<PathBuf>,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Deserialize)]
+#[serde(default)]
 pub(crate) struct Rates {
+    #[serde(deserialize_with = "rate")]
     pub(crate) connections_per_minute: NonZeroU32,
+    #[serde(deserialize_with = "rate")]
     pub(crate) unknown_devices_per_hour: NonZeroU32,
+    #[serde(deserialize_with = "rate")]
     pub(crate) batches_per_minute: NonZeroU32,
+    #[serde(deserialize_with = "rate")]
     pub(crate) batches_per_day: NonZeroU32,
+}
+
+impl Default for Rates {
+    fn default() -> Self {
+        const USUAL: NonZeroU32 = NonZeroU32::new(60).unwrap();
+        const DAILY: NonZeroU32 = NonZeroU32::new(1000).unwrap();
+        Self {
+            connections_per_minute: USUAL,
+            unknown_devices_per_hour: USUAL,
+            batches_per_minute: USUAL,
+            batches_per_day: DAILY,
+        }
+    }
 }
 
 impl Config {
@@ -79,150 +102,140 @@ impl Config {
 
     /// Checks the text of the file at `path`, and reads no other file.
     pub(crate) fn from_text(path: &Path, text: &str) -> Result<Self> {
-        let invalid = |problems| Failure::Invalid(ConfigError::new(path, problems).to_string());
-        let lists = limits::Lists::read(text).map_err(|problem| invalid(vec![problem]))?;
-
-        let mut tables = Tables { reader: Reader::new(text), text, base: folder_of(path) };
-        let config = tables.config(&lists);
-        let mut problems = tables.reader.finish();
-        problems.retain(|problem| !lists.first_lines.contains(&problem.line));
-        config.filter(|_| problems.is_empty()).ok_or_else(|| invalid(problems))
+        let base = folder_of(path);
+        let (config, problems) = settings::parse(text, base, |tables| Self::read(tables, base));
+        config.ok_or_else(|| Failure::Invalid(ConfigError::new(path, problems).to_string()))
     }
-}
 
-/// The file's tables. A method returns `None` after it has reported a problem, and reads all its
-/// keys first, so that none of them counts as unknown.
-struct Tables<'a> {
-    reader: Reader<'a>,
-    text: &'a str,
-    base: &'a Path,
-}
+    fn read(tables: &mut Tables<'_>, base: &Path) -> Option<Self> {
+        let top: TopKeys = tables.read("")?;
+        let metrics: MetricsTable = tables.read("metrics")?;
+        let backup: BackupTable = tables.read("backup")?;
+        let replica: ReplicaKeys = tables.read("replica")?;
+        let rates = tables.read("rate")?;
+        let tls = read_tls(tables);
+        let login = login::read(tables);
+        let events = services::read_webhook(tables, "events");
+        let database = services::read_database(tables, "database", "wallets.db");
+        let vault = services::read_database(tables, "vault", "vault.db");
+        let seals = read_seals(tables, base);
 
-impl Tables<'_> {
-    fn config(&mut self, lists: &limits::Lists) -> Option<Config> {
-        let listen = self.reader.text("", "listen", Some(DEFAULT_LISTEN));
-        let listen = listen.and_then(|text| self.reader.listen_address("", &text, DEFAULT_LISTEN));
-        let metrics_listen = self.optional("metrics", "listen");
-        let metrics_listen = metrics_listen
-            .and_then(|text| self.reader.listen_address("metrics", &text, "127.0.0.1:9464"));
+        let mut review = ReviewSettings::default();
+        review.limits = top.limit;
+        review.assets = top.asset;
+        review.bitcoin_path = top.bitcoin_path;
+        review.texts = top.texts;
+        let hook = services::read_hook(tables, &mut review);
+        // The message names the setting, so the problem needs no line.
+        let reviewer =
+            Reviewer::builder(&review).map_err(|error| tables.complain("", "", error.to_string()));
 
-        let allow_copies = self.reader.flag("", "allow_copies", false);
-        let (origins, log, keys) = (self.origins(), self.log(), self.keys());
-        let (login, events, reviewer) = (self.login(), self.webhook("events"), self.review(lists));
-        let (rates, replica) = (self.rates(), self.replica());
-
-        Some(Config {
-            metrics_listen,
-            tls: self.tls(),
-            hook: self.hook(),
-            database: self.database("database", "wallets.db"),
-            vault: self.database("vault", "vault.db"),
-            backup_folder: self.path("backup", "folder"),
-            replica_ca: self.path("replica", "ca"),
-            listen: listen?,
-            origins: origins?,
-            allow_copies: allow_copies?,
-            log: log?,
+        let mut server = read_replica(tables)?;
+        server.recovery_delay = top.recovery_delay.unwrap_or(Duration::from_hours(48));
+        server.allow_http_replicas = replica.allow_http;
+        let keys = tables.optional_path(top.keys).unwrap_or_else(|| tables.path("keys"));
+        Some(Self {
+            listen: top.listen.unwrap_or(DEFAULT_LISTEN),
+            metrics_listen: metrics.listen,
+            tls,
+            origins: top.origins,
+            allow_copies: top.allow_copies,
+            log: top.log.unwrap_or(Level::INFO),
             login: login?,
-            reviewer: reviewer?,
+            reviewer: reviewer.ok()?,
             events: events?,
-            rates: rates?,
-            keys,
-            replica: replica?,
+            hook,
+            rates,
+            database: database?,
+            vault: vault?,
+            backup_folder: tables.optional_path(backup.folder),
+            keys: KeyFolder { path: keys, seals: seals.into_iter().collect() },
+            replica: server,
+            replica_ca: tables.optional_path(replica.ca),
         })
     }
+}
 
-    fn optional(&mut self, table: &str, key: &str) -> Option<String> {
-        self.reader.text(table, key, Some("")).filter(|text| !text.is_empty())
+/// The keys at the top of the file.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct TopKeys {
+    #[serde(deserialize_with = "listen")]
+    listen: Option<SocketAddr>,
+    #[serde(deserialize_with = "origins")]
+    origins: Vec<String>,
+    allow_copies: bool,
+    #[serde(deserialize_with = "level")]
+    log: Option<Level>,
+    keys: Option<PathBuf>,
+    #[serde(deserialize_with = "duration::<0, { 365 * DAY }, _, _>")]
+    recovery_delay: Option<Duration>,
+    #[serde(deserialize_with = "optional")]
+    bitcoin_path: Option<String>,
+    texts: bool,
+    limit: Vec<LimitSettings>,
+    asset: Vec<AssetSettings>,
+}
+
+#[derive(Deserialize)]
+struct MetricsTable {
+    #[serde(default, deserialize_with = "optional_listen")]
+    listen: Option<SocketAddr>,
+}
+
+#[derive(Deserialize)]
+struct BackupTable {
+    folder: Option<PathBuf>,
+}
+
+/// The optional keys of `[replica]`.
+#[derive(Deserialize)]
+struct ReplicaKeys {
+    ca: Option<PathBuf>,
+    #[serde(default)]
+    allow_http: bool,
+}
+
+fn read_replica(tables: &mut Tables<'_>) -> Option<ServerConfig> {
+    if !tables.has("replica") {
+        return Some(ServerConfig::default());
     }
+    let [name, url] = ["name", "url"].map(|key| tables.read_key::<Text>("replica", key));
+    Some(ServerConfig::replica(name?.0, [url?.0.trim_end_matches('/'), WALLETS_PATH].concat()))
+}
 
-    /// Reads a required string, or a non-empty list of them.
-    fn one_or_more(&mut self, table: &str, key: &str) -> Option<Vec<String>> {
-        // A reader records a wrong type as a problem, so a second one finds the type.
-        let list = Reader::new(self.text).texts(table, key).unwrap_or_default();
-        if list.is_empty() || list.iter().any(String::is_empty) {
-            return self.reader.text(table, key, None).map(|text| vec![text]);
-        }
-        self.reader.texts(table, key)
+fn read_tls(tables: &mut Tables<'_>) -> Option<(PathBuf, PathBuf)> {
+    if !tables.has("tls") {
+        return None;
     }
+    let [cert, key] = ["cert", "key"].map(|key| tables.read_key::<Text>("tls", key));
+    Some((tables.path(cert?), tables.path(key?)))
+}
 
-    fn path(&mut self, table: &str, key: &str) -> Option<PathBuf> {
-        self.optional(table, key).map(|path| self.base.join(path))
-    }
+fn read_seals(tables: &mut Tables<'_>, base: &Path) -> Vec<(String, Device)> {
+    let names = tables.names_below("seal", MAX_SEALS);
+    let seal = |name: String| {
+        let table = format!("seal.{name}");
+        let kind = tables.read_choice(&table, "kind", &DEVICE_KINDS)?;
+        Some((name, Device::read(tables, &table, kind, Places::new(base, base))?))
+    };
+    names.into_iter().filter_map(seal).collect()
+}
 
-    fn log(&mut self) -> Option<Level> {
-        let level = self.reader.text("", "log", Some("info"))?.parse().ok();
-        if level.is_none() {
-            self.reader.complain("", "log", "log must be error, warn, info, debug or trace");
-        }
-        level
-    }
+fn level<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Level>, D::Error> {
+    converted(input, |text| {
+        text.parse().map(Some).map_err(|_| "must be error, warn, info, debug or trace")
+    })
+}
 
-    fn origins(&mut self) -> Option<Vec<String>> {
-        let origins = self.reader.texts("", "origins")?;
-        for origin in origins.iter().filter(|origin| !is_origin(origin)) {
-            let message = format!(
-                "origins: {origin:?} is not an origin; write it as a browser sends it, such as \
-                \"https://app.example\": in lower case, without a path or a default port"
-            );
-            self.reader.complain("", "origins", message);
-        }
-        Some(origins)
-    }
+fn rate<'de, D: Deserializer<'de>>(input: D) -> Result<NonZeroU32, D::Error> {
+    NonZeroU32::try_from(integer::<1, 1_000_000, u32, _>(input)?).map_err(D::Error::custom)
+}
 
-    fn tls(&mut self) -> Option<(PathBuf, PathBuf)> {
-        let (cert, key) = (self.path("tls", "cert"), self.path("tls", "key"));
-        if self.reader.has_table("tls") && (cert.is_none() || key.is_none()) {
-            self.reader.complain("tls", "cert", "[tls] needs both cert and key");
-        }
-        cert.zip(key)
-    }
-
-    fn rates(&mut self) -> Option<Rates> {
-        let mut rate = |key, default| {
-            let rate = self.reader.integer("rate", key, Some(default), 1, 1_000_000)?;
-            NonZeroU32::new(rate.try_into().ok()?)
-        };
-        let connections = rate("connections_per_minute", 60);
-        let unknown_devices = rate("unknown_devices_per_hour", 60);
-        let reviews = rate("batches_per_minute", 60);
-        let batches = rate("batches_per_day", 1000);
-
-        Some(Rates {
-            connections_per_minute: connections?,
-            unknown_devices_per_hour: unknown_devices?,
-            batches_per_minute: reviews?,
-            batches_per_day: batches?,
-        })
-    }
-
-    fn replica(&mut self) -> Option<ServerConfig> {
-        let delay_ms = self.reader.duration("", "recovery_delay", 2 * DAY_MS, 0, 365 * DAY_MS);
-        let allow_http = self.reader.flag("replica", "allow_http", false);
-
-        let mut config = ServerConfig::default();
-        if self.reader.has_table("replica") {
-            let [name, url] = ["name", "url"].map(|key| self.reader.text("replica", key, None));
-            config =
-                ServerConfig::replica(name?, [url?.trim_end_matches('/'), WALLETS_PATH].concat());
-        }
-        config.recovery_delay = Duration::from_millis(delay_ms?);
-        config.allow_http_replicas = allow_http?;
-        Some(config)
-    }
-
-    fn keys(&mut self) -> KeyFolder {
-        let names = self.reader.tables_below("seal", MAX_SEALS);
-        let seal = |name: String| {
-            let table = format!("seal.{name}");
-            let kind = self.reader.choice(&table, "kind", &DEVICE_KINDS)?;
-            let places = Places::new(self.base, self.base);
-            Some((name, Device::read(&mut self.reader, &table, &kind, places)?))
-        };
-        let seals = names.into_iter().filter_map(seal).collect();
-
-        KeyFolder { path: self.path("", "keys").unwrap_or_else(|| self.base.join("keys")), seals }
-    }
+fn origins<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    let expected = "origins as a browser sends them, such as \"https://app.example\": in lower case, \
+        without a path or a default port";
+    list(input, expected, |text| is_origin(text).then(|| text.to_owned()))
 }
 
 /// Origins are compared as text, so any other spelling would never match.

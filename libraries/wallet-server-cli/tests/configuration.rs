@@ -1,5 +1,6 @@
 //! The configuration file, and the settings that no other test covers.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use quorate_core::id::Purpose;
@@ -119,7 +120,7 @@ async fn a_copy_is_served_only_if_the_operator_allows_it() {
     installation.edit("allow_copies = true\n", "");
     let strict = installation.run();
     let copy = Box::pin(party(&laptop, &strict).await.fetch_copy(&phone.name, &strict.key)).await;
-    assert!(matches!(copy, Err(PartyError::Wallet(WalletError::CopyRefused))));
+    assert_matches!(copy, Err(PartyError::Wallet(WalletError::CopyRefused)));
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! Replacements, raised limits, and the charges of batches that only the hook can approve.
 
+use std::assert_matches;
+
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{Address, U256};
 use quorate_core::hd::DerivationPath;
@@ -111,7 +113,7 @@ async fn replicas_charge_a_nonce_once_and_raise_a_limit_for_one_request() {
     sign(device, second, payment(1, 4300)).await.unwrap();
 
     raise(&installation, &json!({COUNTER: 9000}));
-    assert!(matches!(sign(device, first, payment(1, FEE)).await, Err(Decline::Application(_))));
+    assert_matches!(sign(device, first, payment(1, FEE)).await, Err(Decline::Application(_)));
 
     let call = installation.services.received("batch.review", 1).await[0].json();
     let raisable = json!([{
@@ -133,7 +135,7 @@ async fn a_new_window_grants_no_second_allowance() {
     for _restart in 0..2 {
         let server = installation.run();
         let refused = decline(device.pay(&server, "2", 600_000).await);
-        assert!(matches!(refused, Decline::LimitExceeded(text) if text.contains("/native/1d ")));
+        assert_matches!(refused, Decline::LimitExceeded(text) if text.contains("/native/1d "));
 
         let replaced = &limits(&server, &device).await[2];
         assert_eq!([&replaced["window"], &replaced["remaining"]], ["1d", "395000"]);
@@ -148,10 +150,7 @@ async fn a_limit_without_a_ceiling_is_never_raised() {
     let (device, _) = Device::with_wallet(&installation, &server, Purpose::Ed25519).await;
 
     raise(&installation, &json!({"solana:devnet/native/1d": "9000000"}));
-    assert!(matches!(
-        decline(device.pay(&server, "1", 2_000_000).await),
-        Decline::LimitExceeded(_)
-    ));
+    assert_matches!(decline(device.pay(&server, "1", 2_000_000).await), Decline::LimitExceeded(_));
     raise(&installation, &json!("a field with another meaning"));
     device.pay(&server, "1", 1).await.unwrap();
 }

@@ -1,5 +1,6 @@
 //! Two replicas on PostgreSQL.
 
+use std::assert_matches;
 use std::io;
 
 use quorate_core::id::{Epoch, Purpose};
@@ -53,7 +54,7 @@ async fn replicas_share_wallets_and_limits_and_forward_requests() {
 
     let (device, _) = Device::with_wallet(&installation, &first, Purpose::Ed25519).await;
     device.pay(&second, "1", 600_000).await.unwrap();
-    assert!(matches!(decline(device.pay(&first, "2", 600_000).await), Decline::LimitExceeded(_)));
+    assert_matches!(decline(device.pay(&first, "2", 600_000).await), Decline::LimitExceeded(_));
 
     let mut party = device.party_over(&first, Alternating::new(&device, [&first, &second])).await;
     Box::pin(party.refresh_wallet(&device.name, Epoch(1))).await.unwrap();

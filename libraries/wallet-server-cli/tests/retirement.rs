@@ -1,5 +1,6 @@
 //! `retire`, while the server runs.
 
+use std::assert_matches;
 use std::fs::File;
 
 use alloy_primitives::Address;
@@ -28,7 +29,7 @@ async fn a_name_is_freed_and_given_back() {
     retire("");
 
     let (new, _) = Device::with_wallet(&installation, &server, Purpose::Ed25519).await;
-    assert!(matches!(decline(new.pay(&server, "1", 600_000).await), Decline::LimitExceeded(_)));
+    assert_matches!(decline(new.pay(&server, "1", 600_000).await), Decline::LimitExceeded(_));
     installation.fails(&line("--undo"), 3);
     installation.fails(&line("--erase --yes"), 3);
     assert_eq!(retire(&format!("--public-key {old_key}"))["state"], "active");

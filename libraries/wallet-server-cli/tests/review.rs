@@ -1,5 +1,7 @@
 //! Limits, the review hook and signed events.
 
+use std::assert_matches;
+
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{Address, U256};
 use base64::Engine as _;
@@ -66,9 +68,9 @@ async fn ether_is_signed_up_to_the_limit_and_reported_by_signed_events() {
     let mut from_other_address = ether_payment(31337, amount);
     from_other_address.path = DerivationPath::new([1]).unwrap();
     let second = device.sign(&server, "2", from_other_address).await;
-    assert!(matches!(decline(second), Decline::LimitExceeded(_)));
+    assert_matches!(decline(second), Decline::LimitExceeded(_));
     let other_chain = device.sign(&server, "3", ether_payment(1, 1)).await;
-    assert!(matches!(decline(other_chain), Decline::Application(_)));
+    assert_matches!(decline(other_chain), Decline::Application(_));
 
     let expected = json!({
         "chain": "ethereum:31337", "asset": "native", "symbol": "ETH", "decimals": 18,
@@ -100,20 +102,20 @@ async fn the_hook_can_only_decline_by_default() {
     assert_eq!(decline(device.pay(&server, "1", 1).await), Decline::Application("é".repeat(128)));
     for answer in [json!({}), json!({"approve": "true"}), json!(true)] {
         services.state().hook_answer = answer;
-        assert!(matches!(decline(device.pay(&server, "1", 1).await), Decline::Application(_)));
+        assert_matches!(decline(device.pay(&server, "1", 1).await), Decline::Application(_));
     }
     services.state().hook_answer = json!({"approve": true});
     services.state().failing = vec!["/hook"];
-    assert!(matches!(decline(device.pay(&server, "1", 1).await), Decline::Application(_)));
+    assert_matches!(decline(device.pay(&server, "1", 1).await), Decline::Application(_));
     assert_eq!(limits(&server, &device).await[0]["remaining"], "1000000");
 
     services.state().failing.clear();
     device.pay(&server, "1", 1).await.unwrap();
     let too_much = device.pay(&server, "2", 1_000_000).await;
-    assert!(matches!(decline(too_much), Decline::LimitExceeded(_)));
+    assert_matches!(decline(too_much), Decline::LimitExceeded(_));
     let calls = services.calls_to("/hook");
     let undecoded = device.call(&server, "3", UNKNOWN_PROGRAM, 1).await;
-    assert!(matches!(decline(undecoded), Decline::Application(_)));
+    assert_matches!(decline(undecoded), Decline::Application(_));
     assert_eq!(services.calls_to("/hook"), calls);
 
     let call = &services.received("batch.review", 1).await[0];
@@ -134,7 +136,7 @@ async fn a_delegated_hook_approves_undecoded_batches_within_the_batch_rate() {
 
     services.state().hook_answer = json!({"approve": false});
     let declined = device.call(&server, "1", UNKNOWN_PROGRAM, 1).await;
-    assert!(matches!(decline(declined), Decline::Application(_)));
+    assert_matches!(decline(declined), Decline::Application(_));
     services.state().hook_answer = json!({"approve": true});
     let unlisted_scheme = Item::new(Scheme::Ed25519, DerivationPath::new([]).unwrap(), "text");
     assert!(device.sign(&server, "0", unlisted_scheme).await.is_err());
@@ -157,7 +159,7 @@ async fn a_hook_that_does_not_answer_in_time_declines() {
 
     services.state().hook_answer = json!({"approve": true});
     services.state().hanging = vec!["/hook"];
-    assert!(matches!(decline(device.pay(&server, "1", 1).await), Decline::Application(_)));
+    assert_matches!(decline(device.pay(&server, "1", 1).await), Decline::Application(_));
 }
 
 #[tokio::test]
@@ -187,7 +189,7 @@ async fn declined_batches_cannot_flood_the_hook_or_the_events() {
     let (device, _) = Device::with_wallet(&installation, &server, Purpose::Ed25519).await;
 
     for key in ["1", "2", "3"] {
-        assert!(matches!(decline(device.pay(&server, key, 1).await), Decline::Application(_)));
+        assert_matches!(decline(device.pay(&server, key, 1).await), Decline::Application(_));
     }
     server.stop().await;
     assert_eq!(services.calls_to("/hook"), 1);

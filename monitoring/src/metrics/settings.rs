@@ -1,8 +1,12 @@
 //! The table `[metrics]` of a node's and of a coordinator's configuration.
 
-use std::{net::SocketAddr, path::Path, time::Duration};
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
-use quorate_host::settings::{Problem, Reader};
+use quorate_host::settings::{
+    Problem, Tables,
+    value::{HOUR, duration, optional_listen},
+};
+use serde::Deserialize;
 
 use super::{StartError, otlp};
 use quorate_http::{Caller, Target};
@@ -29,36 +33,34 @@ pub struct Push {
     pub interval: Duration,
 }
 
-impl Settings {
-    /// Reads the optional table and reports problems to the reader. Relative paths are resolved
-    /// against `base`.
-    pub fn read(reader: &mut Reader<'_>, base: &Path) -> Self {
-        let mut optional_text =
-            |key| reader.text(TABLE, key, Some("")).filter(|text| !text.is_empty());
-        let listen = optional_text("listen");
-        let url = optional_text("otlp_url");
-        let authority = optional_text("otlp_ca");
-        // The numbers are the default, the minimum and the maximum, in milliseconds.
-        let interval_ms = reader.duration(TABLE, "otlp_interval", 60_000, 1_000, 3_600_000);
-        let listen = listen.and_then(|text| reader.listen_address(TABLE, &text, "127.0.0.1:9464"));
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct MetricsTable {
+    #[serde(deserialize_with = "optional_listen")]
+    listen: Option<SocketAddr>,
+    otlp_url: String,
+    otlp_ca: Option<PathBuf>,
+    #[serde(deserialize_with = "duration::<1_000, HOUR, _, _>")]
+    otlp_interval: Option<Duration>,
+}
 
-        if url.is_none() && authority.is_some() {
-            let message = "metrics.otlp_ca does nothing without metrics.otlp_url";
-            reader.complain(TABLE, "otlp_ca", message);
+impl Settings {
+    /// Reads the optional table.
+    pub fn read(tables: &mut Tables<'_>) -> Option<Self> {
+        let table: MetricsTable = tables.read(TABLE)?;
+        let ca = tables.optional_path(table.otlp_ca);
+        if table.otlp_url.is_empty() {
+            if ca.is_some() {
+                tables.refuse(TABLE, "otlp_ca", "does nothing without metrics.otlp_url");
+            }
+            return Some(Self { listen: table.listen, otlp_url: None });
         }
 
-        let authority = authority.map(|file| base.join(file));
-        let target = url.and_then(|url| {
-            let target = Target::new(&url, authority.as_deref());
-            if let Err(error) = &target {
-                reader.complain(TABLE, "otlp_url", format!("metrics.otlp_url: {error}"));
-            }
-            target.ok()
-        });
-
-        let interval = interval_ms.map(Duration::from_millis);
-        let push = |(target, interval)| Push { target, interval };
-        Self { listen, otlp_url: target.zip(interval).map(push) }
+        let push = Push {
+            target: tables.check(TABLE, "otlp_url", Target::new(&table.otlp_url, ca.as_deref()))?,
+            interval: table.otlp_interval.unwrap_or(Duration::from_mins(1)),
+        };
+        Some(Self { listen: table.listen, otlp_url: Some(push) })
     }
 
     /// Checks the files that the table refers to, without any network call.

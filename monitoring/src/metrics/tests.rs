@@ -18,7 +18,7 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::TokioIo;
-use quorate_host::settings::Reader;
+use quorate_host::settings::parse;
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -45,12 +45,8 @@ fn fill(scrape: &mut Scrape) {
 
 fn read(table: &str) -> Result<Settings, String> {
     let text = format!("[metrics]\n{table}\n");
-    let mut reader = Reader::new(&text);
-    let settings = Settings::read(&mut reader, Path::new("/etc"));
-    match reader.finish().first() {
-        Some(problem) => Err(format!("{}: {}", problem.line, problem.message)),
-        None => Ok(settings),
-    }
+    let (settings, problems) = parse(&text, Path::new("/etc"), Settings::read);
+    settings.ok_or_else(|| format!("{}: {}", problems[0].line, problems[0].message))
 }
 
 async fn start(more: &str, fill: impl Fn(&mut Scrape) + Send + Sync + 'static) -> SocketAddr {

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use quorate_file_guard::disk::with_suffix;
-use quorate_host::settings::Reader;
+use quorate_host::settings::Tables;
+use serde::Deserialize;
 
 use crate::sinks;
 
@@ -22,22 +23,23 @@ pub struct Settings {
     pub sinks: sinks::Settings,
 }
 
-impl Settings {
-    /// Reads the tables. Relative paths are resolved against `base`.
-    pub fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
-        let enabled = reader.flag("audit", "enabled", true);
-        let sinks = sinks::Settings::read(reader, base);
-        if enabled == Some(false) && sinks != Some(sinks::Settings::default()) {
-            let message = "with audit.enabled = false a sink would get nothing";
-            reader.complain("audit", "enabled", message);
-        }
+#[derive(Deserialize)]
+struct AuditTable {
+    enabled: Option<bool>,
+    folder: Option<PathBuf>,
+}
 
-        let folder = reader.text("audit", "folder", Some(""))?;
-        Some(Self {
-            enabled: enabled?,
-            folder: (!folder.is_empty()).then(|| base.join(folder)),
-            sinks: sinks?,
-        })
+impl Settings {
+    /// Reads the tables.
+    pub fn read(tables: &mut Tables<'_>) -> Option<Self> {
+        let sinks = sinks::Settings::read(tables);
+        let AuditTable { enabled, folder } = tables.read("audit")?;
+        let enabled = enabled.unwrap_or(true);
+        if !enabled && sinks != Some(sinks::Settings::default()) {
+            let message = "with audit.enabled = false a sink would get nothing";
+            tables.complain("audit", "enabled", message);
+        }
+        Some(Self { enabled, folder: tables.optional_path(folder), sinks: sinks? })
     }
 
     /// Returns the log's folder for a store: `audit` next to it, or `STORE.audit` if several

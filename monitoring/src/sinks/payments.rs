@@ -4,7 +4,8 @@
 //! chat message.
 
 use quorate_audit::{AuditEntry, IndexedEntry, Kind, Origin, export::printable};
-use quorate_host::settings::Reader;
+use quorate_host::settings::{Tables, value::list};
+use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value, json};
 
 use super::{chat, time_of};
@@ -141,23 +142,21 @@ pub(super) struct PaymentFormat {
 }
 
 impl PaymentFormat {
-    pub(super) fn read(reader: &mut Reader<'_>, table: &str, is_chat: bool) -> Option<Self> {
-        let types = read_types(reader, table, is_chat);
-        let console = reader.text(table, "console", Some(""))?;
+    pub(super) fn read(tables: &mut Tables<'_>, table: &str, is_chat: bool) -> Option<Self> {
+        let PaymentKeys { events: mut types, console } = tables.read(table)?;
+        if types.is_empty() {
+            types.extend(EVENT_TYPES.iter().filter(|kind| kind.notifies || !is_chat));
+        }
+
         let console = console.trim().trim_end_matches('/');
         // A `Target` displays as its origin.
         let is_origin =
             Target::new(console, None).is_ok_and(|target| target.to_string() == console);
         if !(console.is_empty() || is_origin) {
-            let message = format!(
-                "{table}.console must be the coordinator's http.origin, such as https://pay.example.com"
-            );
-            reader.complain(table, "console", message);
-            return None;
+            let rule = "must be the coordinator's http.origin, such as https://pay.example.com";
+            tables.refuse(table, "console", rule);
         }
-
-        let console = (!console.is_empty()).then(|| console.to_owned());
-        Some(Self { is_chat, types: types?, console })
+        Some(Self { is_chat, types, console: is_origin.then(|| console.to_owned()) })
     }
 
     /// Returns the type of the entry's event, or `None` if this sink does not send the entry.
@@ -209,21 +208,18 @@ impl PaymentFormat {
     }
 }
 
-/// Reads `events`. Unknown types are rejected, because they would silently match nothing.
-fn read_types(
-    reader: &mut Reader<'_>,
-    table: &str,
-    is_chat: bool,
-) -> Option<Vec<&'static EventType>> {
-    let names = reader.texts(table, "events")?;
-    if names.is_empty() {
-        return Some(EVENT_TYPES.iter().filter(|kind| kind.notifies || !is_chat).collect());
-    }
-    let find = |name: &String| EVENT_TYPES.iter().find(|kind| kind.name == name);
-    let types: Option<Vec<_>> = names.iter().map(find).collect();
-    if types.is_none() {
-        let all: Vec<&str> = EVENT_TYPES.iter().map(|kind| kind.name).collect();
-        reader.complain(table, "events", format!("{table}.events can hold: {}", all.join(", ")));
-    }
-    types
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PaymentKeys {
+    #[serde(deserialize_with = "event_types")]
+    events: Vec<&'static EventType>,
+    console: String,
+}
+
+/// Unknown types are rejected, because they would silently match nothing.
+fn event_types<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<&'static EventType>, D::Error> {
+    let all = Vec::from_iter(EVENT_TYPES.iter().map(|kind| kind.name)).join(", ");
+    list(input, format_args!("types of events ({all})"), |name| {
+        EVENT_TYPES.iter().find(|kind| kind.name == name)
+    })
 }

@@ -1,16 +1,15 @@
 //! The tables `[sink.NAME]` of a node or coordinator.
 //!
-//! A *sink* forwards audit entries to a file, to syslog or to a webhook. While a table is read,
-//! `None` means that a problem has been reported to the reader. Reading continues, so that the
-//! operator sees all problems at once.
+//! A *sink* forwards audit entries to a file, to syslog or to a webhook.
 
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{path::PathBuf, time::Duration};
 
 use quorate_audit::{AuditEntry, Kind, export::Format};
-use quorate_host::settings::{Problem, Reader};
+use quorate_host::settings::{
+    Problem, Tables,
+    value::{DAY, MINUTE, Text, duration, list},
+};
+use serde::{Deserialize, Deserializer};
 
 use super::{Outlet, payments::PaymentFormat};
 use quorate_http::{Host, Identity, Target};
@@ -21,7 +20,6 @@ const MAX_SINKS: usize = 16;
 const SYSLOG_TLS: u16 = 6514;
 /// The maximum length of a webhook's endpoint ID, in bytes.
 const MAX_ENDPOINT_ID: usize = 256;
-const DAY_MS: u64 = 86_400_000;
 
 /// All sinks that a configuration names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,11 +49,10 @@ pub(super) enum Destination {
 }
 
 impl Settings {
-    /// Reads the sinks without accessing the file system. Relative paths are resolved against
-    /// `base`.
-    pub fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
-        let names = reader.tables_below("sink", MAX_SINKS);
-        let sinks = names.into_iter().map(|name| Sink::read(reader, name, base));
+    /// Reads the sinks without accessing the file system.
+    pub fn read(tables: &mut Tables<'_>) -> Option<Self> {
+        let names = tables.names_below("sink", MAX_SINKS);
+        let sinks = names.into_iter().map(|name| Sink::read(tables, name));
         // Read all sinks before failing, so that all problems are reported at once.
         let sinks: Vec<Option<Sink>> = sinks.collect();
         sinks.into_iter().collect::<Option<_>>().map(Self)
@@ -92,126 +89,144 @@ impl Sink {
         }
     }
 
-    fn read(reader: &mut Reader<'_>, name: String, base: &Path) -> Option<Self> {
+    fn read(tables: &mut Tables<'_>, name: String) -> Option<Self> {
         let table = &format!("sink.{name}");
-        let kind = reader.choice(table, "kind", &["file", "syslog", "webhook"]);
-        let format_name = reader.text(table, "format", Some("jsonl"));
-        let is_chat = format_name.as_deref() == Some("slack");
-        let destination = match kind.as_deref() {
-            Some("file") => {
-                let path = reader.text(table, "path", None);
-                path.map(|path| Destination::File(base.join(path)))
-            }
-            Some("syslog") => read_syslog(reader, table, base),
-            Some(_) => read_webhook(reader, table, base, is_chat),
-            None => None,
-        };
+        let kind = tables.read_choice(table, "kind", &["file", "syslog", "webhook"]);
+        let keys: SinkKeys = tables.read(table)?;
+        let is_chat = keys.format == "slack";
+        let destination = kind.and_then(|kind| match kind {
+            "file" => tables
+                .read_key(table, "path")
+                .map(|path: Text| Destination::File(tables.path(path))),
+            "syslog" => read_syslog(tables, table),
+            _ => read_webhook(tables, table, is_chat),
+        });
 
-        let is_for_payments = kind.as_deref() == Some("webhook")
-            && matches!(format_name.as_deref(), Some("payments" | "slack"));
-        let (format, payments, kinds) = if is_for_payments {
-            let payments = PaymentFormat::read(reader, table, is_chat).map(Some);
-            (Some(Format::Json), payments, Some(Vec::new()))
-        } else {
-            let to_file = kind.as_deref() == Some("file");
-            let format = format_name.and_then(|name| parse_format(reader, table, &name, to_file));
-            // The outer `Some` means no problem; the inner `None` means no payment format.
-            (format, Some(None), read_kinds(reader, table))
-        };
+        let (format, payments, kinds) =
+            if kind == Some("webhook") && (is_chat || keys.format == "payments") {
+                (Format::Json, Some(PaymentFormat::read(tables, table, is_chat)?), Vec::new())
+            } else {
+                let KindsKey { kinds } = tables.read(table)?;
+                (parse_format(tables, table, &keys.format, kind == Some("file"))?, None, kinds)
+            };
 
-        let mut duration = |key, default, min, max| {
-            let ms = reader.duration(table, key, default, min, max);
-            ms.map(Duration::from_millis)
-        };
-        let timeout = duration("timeout", 15_000, 100, 300_000);
-        let retry = duration("retry", 1_000, 10, 60_000);
-        let give_up = duration("give_up", DAY_MS, 100, 365 * DAY_MS);
-
+        let SinkKeys { timeout, retry, give_up, .. } = keys;
         Some(Self {
             name,
             destination: destination?,
-            format: format?,
-            payments: payments?,
-            kinds: kinds?,
-            timeout: timeout?,
-            retry: retry?,
-            give_up: give_up?,
+            format,
+            payments,
+            kinds,
+            timeout,
+            retry,
+            give_up,
         })
     }
 }
 
-fn read_syslog(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Destination> {
-    let address = reader.text(table, "address", None);
-    let [ca, cert, key] = ["ca", "cert", "key"].map(|key| {
-        let text = reader.text(table, key, Some(""));
-        text.filter(|text| !text.is_empty()).map(|text| base.join(text))
-    });
+/// The keys of every sink.
+#[derive(Deserialize)]
+#[serde(default)]
+struct SinkKeys {
+    format: String,
+    #[serde(deserialize_with = "duration::<100, 300_000, _, _>")]
+    timeout: Duration,
+    #[serde(deserialize_with = "duration::<10, MINUTE, _, _>")]
+    retry: Duration,
+    #[serde(deserialize_with = "duration::<100, { 365 * DAY }, _, _>")]
+    give_up: Duration,
+}
 
-    let identity = match (cert, key) {
-        (Some(cert), Some(key)) => Some(Identity { cert, key }),
-        (None, None) => None,
-        _ => {
-            let message = format!("{table}.cert and {table}.key go together");
-            reader.complain(table, "cert", message);
-            return None;
+impl Default for SinkKeys {
+    fn default() -> Self {
+        Self {
+            format: "jsonl".to_owned(),
+            timeout: Duration::from_secs(15),
+            retry: Duration::from_secs(1),
+            give_up: Duration::from_hours(24),
         }
-    };
+    }
+}
 
-    let host = Host::new(address?.trim(), SYSLOG_TLS, ca.as_deref())
-        .inspect_err(|error| reader.complain(table, "address", format!("{table}.address: {error}")))
-        .ok()?;
+#[derive(Deserialize)]
+struct SyslogKeys {
+    address: Text,
+    ca: Option<PathBuf>,
+    cert: Option<PathBuf>,
+    key: Option<PathBuf>,
+}
+
+fn read_syslog(tables: &mut Tables<'_>, table: &str) -> Option<Destination> {
+    let SyslogKeys { address, ca, cert, key } = tables.read(table)?;
+    let [ca, cert, key] = [ca, cert, key].map(|path| tables.optional_path(path));
+    if cert.is_some() != key.is_some() {
+        tables.refuse(table, "cert", format_args!("and {table}.key go together"));
+    }
+
+    let host =
+        tables.check(table, "address", Host::new(address.0.trim(), SYSLOG_TLS, ca.as_deref()))?;
+    let identity = cert.zip(key).map(|(cert, key)| Identity { cert, key });
     Some(Destination::Syslog { host, identity })
 }
 
-fn read_webhook(
-    reader: &mut Reader<'_>,
-    table: &str,
-    base: &Path,
-    is_chat: bool,
-) -> Option<Destination> {
-    let target = Target::read(reader, table, base);
+#[derive(Deserialize)]
+struct WebhookKeys {
+    key: Option<PathBuf>,
+    old_key: Option<PathBuf>,
+    #[serde(default, deserialize_with = "endpoint_id")]
+    endpoint_id: Option<String>,
+}
+
+fn read_webhook(tables: &mut Tables<'_>, table: &str, is_chat: bool) -> Option<Destination> {
+    let target = Target::read(tables, table);
+    let WebhookKeys { key, old_key, endpoint_id } = tables.read(table)?;
+    let [key, old_key] = [key, old_key].map(|path| tables.optional_path(path));
     // Chat services verify no signature; the secret is their URL.
-    let key = reader.text(table, "key", is_chat.then_some(""));
-    let old = reader.text(table, "old_key", Some(""));
-    let endpoint_id = reader.text(table, "endpoint_id", Some(""))?;
-
-    // Dots separate the fields of the signed content.
-    let is_plain = endpoint_id.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'.');
-    if !is_plain || endpoint_id.len() > MAX_ENDPOINT_ID {
-        let message = format!(
-            "{table}.endpoint_id must be at most {MAX_ENDPOINT_ID} ASCII characters, without dots or spaces"
-        );
-        reader.complain(table, "endpoint_id", message);
-        return None;
+    if key.is_none() && !is_chat {
+        tables.refuse(table, "key", "is missing");
     }
-
-    let keys = [key?, old?].into_iter().filter(|path| !path.is_empty());
     Some(Destination::Webhook {
         target: target?,
-        keys: keys.map(|path| base.join(path)).collect(),
-        endpoint_id: Some(endpoint_id).filter(|id| !id.is_empty()),
+        keys: key.into_iter().chain(old_key).collect(),
+        endpoint_id,
     })
 }
 
-fn parse_format(reader: &mut Reader<'_>, table: &str, word: &str, to_file: bool) -> Option<Format> {
+/// Reads the `endpoint_id` of a webhook. An empty one counts as missing.
+///
+/// # Errors
+/// It is too long, or has other characters than those that the signed content allows.
+pub fn endpoint_id<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    let id = String::deserialize(input)?;
+    // Dots separate the fields of the signed content.
+    let is_plain = id.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'.');
+    if !is_plain || id.len() > MAX_ENDPOINT_ID {
+        return Err(serde::de::Error::custom(format_args!(
+            "must be at most {MAX_ENDPOINT_ID} ASCII characters, without dots or spaces"
+        )));
+    }
+    Ok(Some(id).filter(|id| !id.is_empty()))
+}
+
+fn parse_format(tables: &mut Tables<'_>, table: &str, word: &str, to_file: bool) -> Option<Format> {
     let format = word.parse().ok().filter(|format| to_file || *format != Format::Csv);
     if format.is_none() {
-        let message = format!(
-            "{table}.format must be jsonl, ocsf or, for a file, csv; for a webhook also payments or slack"
-        );
-        reader.complain(table, "format", message);
+        let rule = "must be jsonl, ocsf or, for a file, csv; for a webhook also payments or slack";
+        tables.refuse(table, "format", rule);
     }
     format
 }
 
-/// Reads `kinds`. Unknown kinds are rejected, because they would silently match nothing.
-fn read_kinds(reader: &mut Reader<'_>, table: &str) -> Option<Vec<Kind>> {
-    let known = |word: &String| Kind::ALL.iter().find(|kind| kind.as_str() == word).cloned();
-    let kinds: Option<Vec<Kind>> = reader.texts(table, "kinds")?.iter().map(known).collect();
-    if kinds.is_none() {
-        let all: Vec<&str> = Kind::ALL.iter().map(Kind::as_str).collect();
-        let message = format!("{table}.kinds can hold: {}", all.join(", "));
-        reader.complain(table, "kinds", message);
-    }
-    kinds
+#[derive(Deserialize)]
+struct KindsKey {
+    #[serde(default, deserialize_with = "kinds")]
+    kinds: Vec<Kind>,
+}
+
+/// Unknown kinds are rejected, because they would silently match nothing.
+fn kinds<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Kind>, D::Error> {
+    let all = Vec::from_iter(Kind::ALL.iter().map(Kind::as_str)).join(", ");
+    list(input, format_args!("kinds of entries ({all})"), |word| {
+        Kind::ALL.iter().find(|kind| kind.as_str() == word).cloned()
+    })
 }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::time::Duration;
 
 use quorate_http::{CallError, Caller, MAX_ANSWER, Target, large::caller_with_limit};
@@ -31,7 +32,7 @@ async fn a_redirect_is_an_answer_and_is_not_followed() {
     assert_eq!(seen.headers["host"], format!("127.0.0.1:{}", server.port));
     assert_eq!(seen.headers["x-a"], "b");
     let smuggled = caller.post(&[("x-a", "b\r\nx-c: d")], Vec::new()).await;
-    assert!(matches!(smuggled, Err(CallError::Header(_))));
+    assert_matches!(smuggled, Err(CallError::Header(_)));
 }
 
 #[tokio::test]
@@ -41,7 +42,7 @@ async fn exceeding_a_custom_limit_does_not_report_the_default_limit() {
     let caller = caller_with_limit(target, LONG_TIMEOUT, 1).unwrap();
 
     let error = caller.post(&[], b"{}".to_vec()).await.unwrap_err();
-    assert!(matches!(error, CallError::TooLarge), "{error}");
+    assert_matches!(error, CallError::TooLarge);
     assert!(!error.to_string().contains(&MAX_ANSWER.to_string()), "{error}");
 }
 
@@ -49,11 +50,11 @@ async fn exceeding_a_custom_limit_does_not_report_the_default_limit() {
 async fn answers_are_bounded_in_time_and_size() {
     for act in [Action::Silence, Action::Drip] {
         let error = error_of(act, Duration::from_millis(200)).await;
-        assert!(matches!(error, CallError::TimedOut(_)), "{error}");
+        assert_matches!(error, CallError::TimedOut(_));
     }
     let long = "x".repeat(MAX_ANSWER + 1);
     let error = error_of(Action::Send(format!("HTTP/1.1 200 X\r\n\r\n{long}")), LONG_TIMEOUT).await;
-    assert!(matches!(error, CallError::TooLarge), "{error}");
+    assert_matches!(error, CallError::TooLarge);
     for act in [
         Action::Send(format!("HTTP/1.1 200 X\r\nx: {long}{long}")),
         Action::Send("\0\u{1}garbage\r\n\r\n".to_owned()),
@@ -61,7 +62,7 @@ async fn answers_are_bounded_in_time_and_size() {
         Action::HangUp("HTTP/1.1 200 X\r\ncontent-length: 9\r\n\r\nhalf".to_owned()),
     ] {
         let error = error_of(act, LONG_TIMEOUT).await;
-        assert!(matches!(error, CallError::Broken(_)), "{error}");
+        assert_matches!(error, CallError::Broken(_));
     }
 }
 
@@ -86,7 +87,7 @@ async fn only_the_configured_ca_and_host_name_are_trusted() {
         caller.post(&[], b"{}".to_vec()).await
     };
     for (host, ca) in [("localhost", "other.pem"), ("127.0.0.1", "right.pem")] {
-        assert!(matches!(post(host, ca).await, Err(CallError::Tls(_))));
+        assert_matches!(post(host, ca).await, Err(CallError::Tls(_)));
     }
     assert!(server.seen().is_empty());
     assert_eq!(post("localhost", "right.pem").await.unwrap().status, 200);

@@ -3,7 +3,7 @@
 use std::{path::Path, process::Command};
 
 use quorate_audit::{AuditEntry, Kind};
-use quorate_host::settings::Reader;
+use quorate_host::settings::parse;
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 use service::sinks::{Settings, webhook::Key};
@@ -189,9 +189,7 @@ fn invalid_payment_settings_are_refused() {
         ("kind = 'file'\npath = 'p'\nformat = 'payments'".to_owned(), "for a webhook"),
     ] {
         let text = format!("[sink.out]\n{keys}");
-        let mut reader = Reader::new(&text);
-        Settings::read(&mut reader, Path::new(""));
-        let problems = format!("{:?}", reader.finish());
+        let problems = format!("{:?}", parse(&text, Path::new(""), Settings::read).1);
         assert!(problems.contains(problem), "{keys}: {problems}");
     }
 }

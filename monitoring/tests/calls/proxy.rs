@@ -1,14 +1,14 @@
 //! Calls through Tinyproxy.
 
 use std::{
-    fs,
+    assert_matches, fs,
     net::TcpListener,
     path::Path,
     process::{Child, Command, Stdio},
     time::Duration,
 };
 
-use quorate_host::settings::Reader;
+use quorate_host::settings::parse;
 use quorate_http::{CallError, Caller, Target};
 use quorate_testkit::{files::write_private, skip};
 
@@ -52,10 +52,8 @@ impl Drop for Tinyproxy {
 /// Reads the keys of a table, and returns its target or its problems.
 fn read(folder: &Path, keys: &str) -> Result<Target, String> {
     let text = format!("[hook]\n{keys}");
-    let mut reader = Reader::new(&text);
-    let target = Target::read(&mut reader, "hook", folder);
-    let problems = reader.finish();
-    target.filter(|_| problems.is_empty()).ok_or_else(|| format!("{problems:?}"))
+    let (target, problems) = parse(&text, folder, |tables| Target::read(tables, "hook"));
+    target.ok_or_else(|| format!("{problems:?}"))
 }
 
 #[tokio::test]
@@ -69,7 +67,7 @@ async fn a_proxy_that_never_answers_ends_in_a_timeout() {
 
     let caller = Caller::new(read(folder.path(), &keys).unwrap(), Duration::from_millis(200));
     let error = caller.unwrap().post(&[], Vec::new()).await.unwrap_err();
-    assert!(matches!(error, CallError::TimedOut(_)), "{error}");
+    assert_matches!(error, CallError::TimedOut(_));
 }
 
 #[tokio::test]
@@ -97,14 +95,14 @@ async fn a_call_goes_through_the_proxy_or_not_at_all() {
     assert!(refused.contains("proxy_auth_file"), "{refused}");
     let refused = post(forbidden.port, "other", "secret").await.unwrap_err().to_string();
     assert!(refused.contains("403"), "{refused}");
-    assert!(matches!(post(server.port, "other", "secret").await, Err(CallError::Tls(_))));
+    assert_matches!(post(server.port, "other", "secret").await, Err(CallError::Tls(_)));
     assert!(server.seen().is_empty() && forbidden.seen().is_empty());
 
     assert_eq!(post(server.port, "right", "secret").await.unwrap().status, 200);
     assert!(!server.seen()[0].headers.contains_key("proxy-authorization"));
 
     drop(proxy);
-    assert!(matches!(post(server.port, "right", "secret").await, Err(CallError::Connect(_))));
+    assert_matches!(post(server.port, "right", "secret").await, Err(CallError::Connect(_)));
     assert_eq!(server.seen().len(), 1);
 }
 

@@ -6,7 +6,7 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_audit::{AuditEntry, Kind, Log, LogKey, Options};
-use quorate_host::settings::Reader;
+use quorate_host::settings::parse;
 use quorate_testkit::files::write_private;
 use quorate_testkit::http::StubRequest;
 use quorate_testkit::skip;
@@ -57,9 +57,8 @@ impl Host {
 
     pub(crate) fn start(&self, keys: &str) -> Sinks {
         let text = format!("[sink.out]\nretry = \"10ms\"\n{keys}");
-        let mut reader = Reader::new(&text);
-        let settings = Settings::read(&mut reader, self.folder.path());
-        assert_eq!(reader.finish(), []);
+        let (settings, problems) = parse(&text, self.folder.path(), Settings::read);
+        assert_eq!(problems, []);
         Sinks::start(&settings.unwrap(), &self.log, &self.path("sinks")).unwrap()
     }
 
@@ -186,9 +185,8 @@ fn oversized_files_and_invalid_endpoint_ids_are_refused() {
     }
     let problems = |keys: &str| {
         let text = format!("[sink.out]\n{keys}");
-        let mut reader = Reader::new(&text);
-        let settings = Settings::read(&mut reader, folder.path());
-        format!("{:?}", settings.map_or_else(|| reader.finish(), |it| it.check_files()))
+        let (settings, problems) = parse(&text, folder.path(), Settings::read);
+        format!("{:?}", settings.map_or(problems, |it| it.check_files()))
     };
     let syslog = "kind = 'syslog'\naddress = 'localhost'";
     let webhook = "kind = 'webhook'\nurl = 'https://localhost'";
@@ -348,9 +346,9 @@ async fn csv_file_has_one_header() {
 fn every_settings_problem_is_reported() {
     let text = "[sink.a]\nkind = 'webhook'\nurl = 'http://siem.example'\nkey = 'k'\nformat = 'csv'\n\
                 [sink.b]\nkind = 'syslog'\naddress = 'siem.example'\ncert = 'c'\nkinds = ['freezes']\npath = 'p'\n";
-    let mut reader = Reader::new(text);
-    assert_eq!(Settings::read(&mut reader, Path::new("")), None);
-    let lines: Vec<usize> = reader.finish().iter().map(|problem| problem.line).collect();
+    let (settings, problems) = parse(text, Path::new(""), Settings::read);
+    assert_eq!(settings, None);
+    let lines: Vec<usize> = problems.iter().map(|problem| problem.line).collect();
     assert_eq!(lines, [3, 5, 9, 10, 11]);
 }
 

@@ -14,9 +14,6 @@ use quorate_io::bounded;
 use rustix::process::{getegid, geteuid, getgroups};
 use zeroize::Zeroizing;
 
-/// Operators filter logs by this name.
-const LOG_TARGET: &str = "service::secrets";
-
 /// The users who may own a secret that its group can read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecretOwner {
@@ -82,7 +79,7 @@ fn check_secret_of(user: u32, path: &Path) -> Result<(), String> {
     if is_opened_by_fs_group(user, path)
         && fs::set_permissions(path, Permissions::from_mode(0o600)).is_ok()
     {
-        tracing::warn!(target: LOG_TARGET, file = %path.display(), "removed the access of the volume's group");
+        tracing::warn!(file = %path.display(), "removed the access of the volume's group");
     }
     check_secret_file(path)
 }

@@ -3,10 +3,7 @@
 //! TLS runs through the tunnel to the target, so a proxy learns the host and port, and can read
 //! or change nothing.
 
-use std::{
-    io,
-    path::{Path, PathBuf},
-};
+use std::{io, path::PathBuf};
 
 use http_body_util::Empty;
 use hyper::{
@@ -16,8 +13,9 @@ use hyper::{
     header::{HOST, PROXY_AUTHORIZATION},
 };
 use hyper_util::rt::TokioIo;
-use quorate_host::{secrets::read_basic_auth, settings::Reader};
+use quorate_host::{secrets::read_basic_auth, settings::Tables};
 use quorate_io::tcp::connect_any;
+use serde::Deserialize;
 use tokio::net::{TcpStream, lookup_host};
 use zeroize::Zeroizing;
 
@@ -30,27 +28,38 @@ pub struct Proxy {
     auth_file: Option<PathBuf>,
 }
 
+#[derive(Deserialize)]
+struct ProxyKeys {
+    #[serde(default)]
+    proxy: String,
+    proxy_auth_file: Option<PathBuf>,
+}
+
 impl Proxy {
     /// Reads the optional keys `proxy` and `proxy_auth_file` of a table, without accessing the file
-    /// system. Problems go to the reader.
-    pub fn read(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Self> {
-        let [url, auth_file] = ["proxy", "proxy_auth_file"]
-            .map(|key| reader.text(table, key, Some("")).filter(|text| !text.is_empty()));
-        if url.is_none() && auth_file.is_some() {
-            let message = format!("{table}.proxy_auth_file does nothing without {table}.proxy");
-            reader.complain(table, "proxy_auth_file", message);
+    /// system.
+    pub fn read(tables: &mut Tables<'_>, table: &str) -> Option<Self> {
+        let ProxyKeys { proxy, proxy_auth_file } = tables.read(table)?;
+        let auth_file = tables.optional_path(proxy_auth_file);
+        if proxy.is_empty() {
+            if auth_file.is_some() {
+                tables.refuse(
+                    table,
+                    "proxy_auth_file",
+                    format_args!("does nothing without {table}.proxy"),
+                );
+            }
+            return None;
         }
 
-        let url = url?;
-        let authority = url.trim().trim_end_matches('/').strip_prefix("http://");
+        let authority = proxy.trim().trim_end_matches('/').strip_prefix("http://");
         let Some(host) = authority.and_then(|authority| Host::new(authority, 80, None).ok()) else {
-            let message = format!(
-                "{table}.proxy must be like http://host:port; a user name and password go into proxy_auth_file"
-            );
-            reader.complain(table, "proxy", message);
+            let rule =
+                "must be like http://host:port; a user name and password go into proxy_auth_file";
+            tables.refuse(table, "proxy", rule);
             return None;
         };
-        Some(Self { host, auth_file: auth_file.map(|file| base.join(file)) })
+        Some(Self { host, auth_file })
     }
 
     /// Reads the value of the header `Proxy-Authorization`.

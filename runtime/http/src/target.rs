@@ -7,9 +7,11 @@ use hyper::{
     Uri,
     http::uri::{Authority, PathAndQuery},
 };
-use quorate_host::settings::Reader;
+use quorate_host::settings::{Tables, value::Text};
 use rustls::pki_types::ServerName;
+use serde::Deserialize;
 
+use super::CallError;
 use super::proxy::{Proxy, with_proxy};
 
 /// The longest address, in bytes.
@@ -93,6 +95,12 @@ pub struct Target {
     path: PathAndQuery,
 }
 
+#[derive(Deserialize)]
+struct TargetKeys {
+    url: Text,
+    ca: Option<PathBuf>,
+}
+
 impl Target {
     /// Parses a URL without reading any file. `ca` is a PEM file with the server's CAs; without it,
     /// the system's CAs are used.
@@ -127,17 +135,12 @@ impl Target {
         Ok(Self { host, path })
     }
 
-    /// Reads the keys `url`, `ca`, `proxy` and `proxy_auth_file` of a table. Relative paths are
-    /// resolved against `base`.
-    pub fn read(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Self> {
-        let url = reader.text(table, "url", None);
-        let proxy = Proxy::read(reader, table, base);
-        let ca = reader.text(table, "ca", Some(""))?;
-        let ca = (!ca.is_empty()).then(|| base.join(ca));
-        Self::new(&url?, ca.as_deref())
-            .and_then(|target| with_proxy(target, proxy))
-            .inspect_err(|error| reader.complain(table, "url", format!("{table}.url: {error}")))
-            .ok()
+    /// Reads the keys `url`, `ca`, `proxy` and `proxy_auth_file` of a table.
+    pub fn read(tables: &mut Tables<'_>, table: &str) -> Option<Self> {
+        let proxy = Proxy::read(tables, table);
+        let TargetKeys { url, ca } = tables.read(table)?;
+        let target = Self::new(&url.0, tables.optional_path(ca).as_deref());
+        tables.check(table, "url", target.and_then(|target| with_proxy(target, proxy)))
     }
 
     /// The same host, with segments added to the path.
@@ -164,8 +167,17 @@ impl Target {
         &self.host
     }
 
-    pub(super) const fn path(&self) -> &PathAndQuery {
-        &self.path
+    pub(super) fn uri(&self) -> Result<Uri, CallError> {
+        Uri::builder()
+            .scheme(self.scheme())
+            .authority(self.host.authority.clone())
+            .path_and_query(self.path.clone())
+            .build()
+            .map_err(|_| CallError::Header(":path".to_owned()))
+    }
+
+    const fn scheme(&self) -> &'static str {
+        if self.host.tls { "https" } else { "http" }
     }
 }
 
@@ -176,8 +188,7 @@ fn path_of(path: &str, query: Option<&str>) -> Result<PathAndQuery, TargetError>
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = if self.host.tls { "https" } else { "http" };
-        write!(f, "{scheme}://{}", self.host.authority)
+        write!(f, "{}://{}", self.scheme(), self.host.authority)
     }
 }
 
@@ -224,7 +235,7 @@ mod tests {
     fn added_segments_stay_below_and_paths_are_not_shown() {
         let target = Target::new("https://bao.example:8200/secret/?a=b", None).unwrap();
         let below = target.below("/v1/transit").unwrap();
-        assert_eq!(below.path(), "/secret/v1/transit?a=b");
+        assert_eq!(below.path, "/secret/v1/transit?a=b");
         assert_eq!(format!("{below:?}"), "Target(https://bao.example:8200)");
         for path in ["..", "a/../b", "a//b", "a?b", "a%2fb", ""] {
             assert!(target.below(path).is_err(), "{path}");

@@ -10,7 +10,8 @@ use std::{
     time::Duration,
 };
 
-use quorate_host::settings::Reader;
+use quorate_host::settings::{Tables, value::Text};
+use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -40,37 +41,36 @@ pub(crate) struct Credential {
     timeout: Duration,
 }
 
+#[derive(Deserialize)]
+struct CredentialKeys {
+    path: Text,
+    name: Option<Text>,
+    with_key: Option<Text>,
+    #[serde(default)]
+    tpm2_device: String,
+    #[serde(default)]
+    tpm2_pcrs: String,
+}
+
 impl Credential {
     pub(crate) fn read(
-        reader: &mut Reader<'_>,
+        tables: &mut Tables<'_>,
         table: &str,
         places: Places<'_>,
         timeout: Duration,
     ) -> Option<Self> {
-        let path = places.path(reader, table, "path");
-        let name = reader.text(table, "name", Some("quorate-seal"));
-        let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-        if name.as_ref().is_some_and(|name| !name.bytes().all(plain)) {
-            let message = format!("{table}.name may contain only letters, digits, - and _");
-            reader.complain(table, "name", message);
+        let CredentialKeys { path, name, with_key, tpm2_device, tpm2_pcrs } = tables.read(table)?;
+        let name = Text::or(name, "quorate-seal");
+        if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_')) {
+            tables.refuse(table, "name", "may contain only letters, digits, - and _");
+        }
+        let with_key = Text::or(with_key, "host+tpm2");
+        if !KEYS.contains(&with_key.as_str()) {
+            tables.refuse(table, "with_key", format_args!("must be one of: {}", KEYS.join(", ")));
         }
 
-        let with_key = reader.text(table, "with_key", Some("host+tpm2"));
-        if with_key.as_deref().is_some_and(|key| !KEYS.contains(&key)) {
-            let message = format!("{table}.with_key must be one of: {}", KEYS.join(", "));
-            reader.complain(table, "with_key", message);
-        }
-
-        let tpm2_device = reader.text(table, "tpm2_device", Some(""));
-        let tpm2_pcrs = reader.text(table, "tpm2_pcrs", Some(""));
-        Some(Self {
-            path: path?,
-            name: name?,
-            with_key: with_key?,
-            tpm2_device: tpm2_device?,
-            tpm2_pcrs: tpm2_pcrs?,
-            timeout,
-        })
+        let path = places.path(tables, table, "path", path);
+        Some(Self { path, name, with_key, tpm2_device, tpm2_pcrs, timeout })
     }
 
     pub(crate) fn check(&self) -> Result<(), DeviceError> {

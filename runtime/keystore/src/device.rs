@@ -9,7 +9,8 @@ use std::{
     time::Duration,
 };
 
-use quorate_host::settings::Reader;
+use quorate_host::settings::{Tables, value::duration};
+use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -52,39 +53,30 @@ impl<'a> Places<'a> {
         Self { base: Some(base), state: Some(state) }
     }
 
-    /// Reads a required path.
-    pub(crate) fn path(self, reader: &mut Reader<'_>, table: &str, key: &str) -> Option<PathBuf> {
-        let text = reader.text(table, key, None)?;
-        self.resolve(reader, table, key, &text)
+    /// Resolves the path in a key of a table.
+    pub(crate) fn path(
+        self,
+        tables: &mut Tables<'_>,
+        table: &str,
+        key: &str,
+        path: impl AsRef<Path>,
+    ) -> PathBuf {
+        let path = path.as_ref();
+        if self.base.is_none() && !path.is_absolute() {
+            tables.refuse(table, key, "must be an absolute path");
+        }
+        self.base.map_or_else(|| path.into(), |base| base.join(path))
     }
 
-    /// Reads an optional path. `Some(None)` means absent; `None` means that a problem was reported.
+    /// Like [`Self::path`], for a key that may be missing or empty.
     pub(crate) fn optional(
         self,
-        reader: &mut Reader<'_>,
+        tables: &mut Tables<'_>,
         table: &str,
         key: &str,
-    ) -> Option<Option<PathBuf>> {
-        match reader.text(table, key, Some(""))?.as_str() {
-            "" => Some(None),
-            text => self.resolve(reader, table, key, text).map(Some),
-        }
-    }
-
-    fn resolve(
-        self,
-        reader: &mut Reader<'_>,
-        table: &str,
-        key: &str,
-        text: &str,
+        path: Option<PathBuf>,
     ) -> Option<PathBuf> {
-        let path = self.base.map_or_else(|| text.into(), |base| base.join(text));
-        if self.base.is_none() && !path.is_absolute() {
-            let message = format!("{table}.{key} must be an absolute path");
-            reader.complain(table, key, message);
-            return None;
-        }
-        Some(path)
+        path.filter(|path| !path.is_empty()).map(|path| self.path(tables, table, key, path))
     }
 }
 
@@ -100,33 +92,32 @@ enum Kind {
     Transit(Box<Transit>),
 }
 
-impl Device {
-    /// The valid values of `kind` other than `program`. The array's length is part of the API.
-    pub const KINDS: [&str; 3] = ["pkcs11", "systemd-creds", "transit"];
+#[derive(Deserialize)]
+struct TimeoutKey {
+    #[serde(default, deserialize_with = "duration::<100, 60_000, _, _>")]
+    timeout: Option<Duration>,
+}
 
-    /// Reads a table whose `kind` is `program` or one of [`Self::KINDS`]. It accesses neither files
-    /// nor the device.
+impl Device {
+    /// Reads a table whose `kind` is one of [`DEVICE_KINDS`](crate::DEVICE_KINDS). It accesses
+    /// neither files nor the device.
     pub fn read(
-        reader: &mut Reader<'_>,
+        tables: &mut Tables<'_>,
         table: &str,
         kind: &str,
         places: Places<'_>,
     ) -> Option<Self> {
-        // The numbers are the default, the minimum and the maximum, in milliseconds.
-        let timeout = reader.duration(table, "timeout", 10_000, 100, 60_000);
-        // Even if the timeout is invalid, read the other keys to report their problems.
-        let limit = Duration::from_millis(timeout.unwrap_or_default());
-        let kind = match kind {
-            "pkcs11" => Kind::Token(Token::read(reader, table, places, limit)?),
-            "program" => Kind::Program(Program::read(reader, table, limit)?),
-            "systemd-creds" => Kind::Credential(Credential::read(reader, table, places, limit)?),
-            "transit" => Kind::Transit(Box::new(Transit::read(reader, table, places, limit)?)),
+        let timeout = tables.read::<TimeoutKey>(table)?.timeout.unwrap_or(Duration::from_secs(10));
+        Some(Self(match kind {
+            "pkcs11" => Kind::Token(Token::read(tables, table, places, timeout)?),
+            "program" => Kind::Program(Program::read(tables, table, timeout)?),
+            "systemd-creds" => Kind::Credential(Credential::read(tables, table, places, timeout)?),
+            "transit" => Kind::Transit(Box::new(Transit::read(tables, table, places, timeout)?)),
             _ => return None,
-        };
-        timeout.map(|_| Self(kind))
+        }))
     }
 
-    /// Returns its kind: `program` or one of [`Self::KINDS`].
+    /// Returns its kind: one of [`DEVICE_KINDS`](crate::DEVICE_KINDS).
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self.0 {

@@ -12,8 +12,12 @@ use chacha20poly1305::{
     aead::{Aead as _, KeyInit as _, Payload},
 };
 use ed25519_dalek::SigningKey;
-use quorate_host::{secrets::SecretOwner, settings::Reader};
+use quorate_host::{
+    secrets::SecretOwner,
+    settings::{self, Tables},
+};
 use quorate_io::text::to_utf8;
+use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -26,30 +30,37 @@ use crate::{
 const DEVICE: &str = "device";
 const KEY: &str = "key";
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct KeyTable {
+    curve: String,
+    public: String,
+    ticket: String,
+    wrapped: String,
+}
+
 /// Parses a whole file. `more` reads the tables other than `[device]`.
 fn parse<T>(
     bytes: &[u8],
-    more: impl FnOnce(&mut Reader<'_>, Option<&Device>) -> Option<T>,
+    more: impl FnOnce(&mut Tables<'_>, Option<&Device>) -> Option<T>,
 ) -> Result<(Device, T), DeviceError> {
     let text = core::str::from_utf8(bytes)
         .map_err(|_| Cause::File.error("it is not UTF-8, perhaps UTF-16; save it as UTF-8"))?;
-    let mut reader = Reader::new(text);
-    let kind = reader.choice(DEVICE, "kind", &DEVICE_KINDS);
-    let device = kind.and_then(|kind| Device::read(&mut reader, DEVICE, &kind, Places::default()));
-    let more = more(&mut reader, device.as_ref());
+    let (parsed, problems) = settings::parse(text, Path::new(""), |tables| {
+        let kind = tables.read_choice(DEVICE, "kind", &DEVICE_KINDS);
+        let device = kind.and_then(|kind| Device::read(tables, DEVICE, kind, Places::default()));
+        let more = more(tables, device.as_ref());
+        device.zip(more)
+    });
 
-    let problems = reader.finish().into_iter();
     let problems: Vec<String> = problems
+        .into_iter()
         .map(|problem| match problem.line {
             0 => problem.message,
             line => format!("line {line}: {}", problem.message),
         })
         .collect();
-
-    match (device, more) {
-        (Some(device), Some(more)) if problems.is_empty() => Ok((device, more)),
-        _ => Err(Cause::File.error(problems.join("; "))),
-    }
+    parsed.ok_or_else(|| Cause::File.error(problems.join("; ")))
 }
 
 fn named(path: &Path, error: &DeviceError) -> DeviceError {
@@ -181,9 +192,8 @@ impl KeyFile {
     }
 
     fn parse_text(bytes: &[u8]) -> Result<Self, DeviceError> {
-        let (device, (public, ticket, wrapped)) = parse(bytes, |reader, device| {
-            let [curve, public, ticket, wrapped] = ["curve", "public", "ticket", "wrapped"]
-                .map(|key| reader.text(KEY, key, Some("")).unwrap_or_default());
+        let (device, (public, ticket, wrapped)) = parse(bytes, |tables, device| {
+            let KeyTable { curve, public, ticket, wrapped } = tables.read(KEY)?;
             let read = || {
                 let public = PublicKey::new(Curve::parse(&curve)?, &hex::decode(&public).ok()?)?;
                 let [ticket, wrapped] = [&ticket, &wrapped].map(|text| STANDARD.decode(text).ok());
@@ -192,7 +202,7 @@ impl KeyFile {
             let read = read();
             if read.is_none() && device.is_some() {
                 let message = "[key] is not as `quorate setup device keygen` or `import` writes it";
-                reader.complain(KEY, "public", message);
+                tables.complain(KEY, "public", message);
             }
             read
         })?;

@@ -23,7 +23,8 @@ use cryptoki::{
     object::{ObjectClass, ObjectHandle},
     session::Session,
 };
-use quorate_host::settings::{Reader, check_readable};
+use quorate_host::settings::{Tables, check_readable, value::Text};
+use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -40,7 +41,8 @@ const NO_GCM: &str =
     "the module lacks standard AES-GCM; use mechanism = \"hmac-sha256\" with another `key`";
 
 /// The mechanism by which the token derives a key from a ticket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "kebab-case")]
 enum Scheme {
     /// The ticket is 32 random bytes, the key their HMAC.
     HmacSha256,
@@ -73,39 +75,35 @@ pub(crate) struct Token {
     timeout: Duration,
 }
 
+#[derive(Deserialize)]
+struct TokenKeys {
+    module: Text,
+    token: Text,
+    key: Text,
+    pin_file: Option<PathBuf>,
+    state: Option<PathBuf>,
+    mechanism: Option<Scheme>,
+}
+
 impl Token {
     pub(crate) fn read(
-        reader: &mut Reader<'_>,
+        tables: &mut Tables<'_>,
         table: &str,
         places: Places<'_>,
         timeout: Duration,
     ) -> Option<Self> {
+        let keys: TokenKeys = tables.read(table)?;
         // The path must be absolute, or the environment's library search path would choose the
         // module.
-        let module = Places::default().path(reader, table, "module");
-        let label = reader.text(table, "token", None);
-        let key = reader.text(table, "key", None);
-        let pin_file = places.optional(reader, table, "pin_file");
-        let state = places.optional(reader, table, "state");
-
-        let scheme = match reader.text(table, "mechanism", Some("hmac-sha256"))?.as_str() {
-            "hmac-sha256" => Scheme::HmacSha256,
-            "aes-gcm" => Scheme::AesGcm,
-            _ => {
-                let message = format!("{table}.mechanism must be one of: hmac-sha256, aes-gcm");
-                reader.complain(table, "mechanism", message);
-                return None;
-            }
-        };
-
-        let label = label?;
-        let state = state?;
-        let pin = pin_file?.map(|file| {
+        let module = Places::default().path(tables, table, "module", keys.module);
+        let state = places.optional(tables, table, "state", keys.state);
+        let pin = places.optional(tables, table, "pin_file", keys.pin_file).map(|file| {
             let folder = state.as_deref().or(places.state).or_else(|| file.parent());
             let folder = folder.map(Path::to_path_buf).unwrap_or_default();
             (file, folder)
         });
-        Some(Self { module: module?, label, key: key?, pin, scheme, timeout })
+        let scheme = keys.mechanism.unwrap_or(Scheme::HmacSha256);
+        Some(Self { module, label: keys.token.0, key: keys.key.0, pin, scheme, timeout })
     }
 
     pub(crate) fn files(&self) -> Vec<&Path> {

@@ -13,8 +13,9 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
-use quorate_host::settings::Reader;
+use quorate_host::settings::{Tables, value::Text};
 use rustix::fs::{Access, access};
+use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -38,18 +39,23 @@ impl core::fmt::Debug for Program {
     }
 }
 
+#[derive(Deserialize)]
+struct ProgramKeys {
+    program: Text,
+    #[serde(default)]
+    env: Vec<String>,
+}
+
 impl Program {
-    pub(crate) fn read(reader: &mut Reader<'_>, table: &str, timeout: Duration) -> Option<Self> {
-        let path = Places::default().path(reader, table, "program");
-        let env = reader.texts(table, "env")?;
+    pub(crate) fn read(tables: &mut Tables<'_>, table: &str, timeout: Duration) -> Option<Self> {
+        let ProgramKeys { program, env } = tables.read(table)?;
         if !env.iter().all(|entry| is_variable(entry)) {
             let message = format!(
                 "each entry of {table}.env must be \"NAME=value\" or \"NAME\", with only letters, digits and _ in NAME"
             );
-            reader.complain(table, "env", message);
-            return None;
+            tables.complain(table, "env", message);
         }
-        Some(Self { path: path?, env, timeout })
+        Some(Self { path: Places::default().path(tables, table, "program", program), env, timeout })
     }
 
     /// Returns whether both use the same key. Different settings give `None`: only the programs

@@ -10,8 +10,9 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_host::settings::{Reader, check_readable};
+use quorate_host::settings::{Tables, check_readable, value::Text};
 use quorate_http::{Answer, CallError, Caller, Target};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
@@ -36,60 +37,52 @@ pub(crate) struct Transit {
     timeout: Duration,
 }
 
-/// Reads a setting that goes into a URL or header: names separated by slashes.
-fn read_names(
-    reader: &mut Reader<'_>,
-    table: &str,
-    key: &str,
-    default: Option<&str>,
-) -> Option<String> {
-    let text = reader.text(table, key, default)?;
+#[derive(Deserialize)]
+struct TransitKeys {
+    url: Text,
+    ca: Option<PathBuf>,
+    mount: Option<Text>,
+    key: Text,
+    #[serde(default)]
+    namespace: String,
+    token_file: Text,
+}
+
+/// Returns whether a setting that goes into a URL or header consists of names separated by slashes.
+fn has_only_names(text: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
     let name = |name: &str| !name.is_empty() && !name.starts_with('.') && name.bytes().all(plain);
-    if text.is_empty() || text.split('/').all(name) {
-        return Some(text);
-    }
-    let message = format!("{table}.{key} may contain only names of letters, digits, -, _ and .");
-    reader.complain(table, key, message);
-    None
+    text.is_empty() || text.split('/').all(name)
 }
 
 impl Transit {
     pub(crate) fn read(
-        reader: &mut Reader<'_>,
+        tables: &mut Tables<'_>,
         table: &str,
         places: Places<'_>,
         timeout: Duration,
     ) -> Option<Self> {
-        let url = reader.text(table, "url", None);
-        let ca = places.optional(reader, table, "ca");
-        let mount = read_names(reader, table, "mount", Some("transit"));
-        let key = read_names(reader, table, "key", None);
-        let namespace = read_names(reader, table, "namespace", Some(""));
-        let token_file = places.path(reader, table, "token_file");
+        let TransitKeys { url: Text(url), ca, mount, key: Text(key), namespace, token_file } =
+            tables.read(table)?;
+        let ca = places.optional(tables, table, "ca", ca);
+        let token_file = places.path(tables, table, "token_file", token_file);
+        let mount = Text::or(mount, "transit");
 
-        let url = url?;
-        let ca = ca?;
-        let mount = mount?;
-        let key = key?;
+        let names = [("mount", &mount), ("key", &key), ("namespace", &namespace)];
+        let invalid = Vec::from_iter(names.into_iter().filter(|(_, text)| !has_only_names(text)));
+        for (key, _) in &invalid {
+            tables.refuse(table, key, "may contain only names of letters, digits, -, _ and .");
+        }
+        if !invalid.is_empty() {
+            return None;
+        }
+
         let targets = Target::new(&url, ca.as_deref()).and_then(|server| {
             let below = |call: &str| server.below(&format!("v1/{mount}/{call}/{key}"));
             Ok((below("datakey/plaintext")?, below("decrypt")?))
         });
-        let (datakey, decrypt) = targets
-            .map_err(|error| reader.complain(table, "url", format!("{table}.url: {error}")))
-            .ok()?;
-
-        Some(Self {
-            url,
-            ca,
-            key,
-            datakey,
-            decrypt,
-            namespace: namespace?,
-            token_file: token_file?,
-            timeout,
-        })
+        let (datakey, decrypt) = tables.check(table, "url", targets)?;
+        Some(Self { url, ca, key, datakey, decrypt, namespace, token_file, timeout })
     }
 
     /// Returns whether both use the same key. Different settings give `None`: two addresses may

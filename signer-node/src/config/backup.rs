@@ -2,10 +2,11 @@
 //! to which they are encrypted.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use quorate_core::group::{Point, Ristretto255};
-use quorate_host::settings::Reader;
+use quorate_host::settings::Tables;
+use serde::Deserialize;
 
 const MAX_RECIPIENTS: usize = 16;
 
@@ -18,32 +19,32 @@ pub struct BackupSettings {
     pub recipients: Vec<[u8; 32]>,
 }
 
+#[derive(Deserialize)]
+struct BackupTable {
+    folder: Option<PathBuf>,
+    #[serde(default)]
+    recipients: String,
+}
+
 impl BackupSettings {
     /// Reads the table. Returns `None` if it is empty or has a problem.
-    pub(super) fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
-        let folder = reader.text("backup", "folder", Some(""));
-        let recipients = reader.text("backup", "recipients", Some(""));
-        let folder = folder?;
-        let recipients = recipients?;
-
+    pub(super) fn read(tables: &mut Tables<'_>) -> Option<Self> {
+        let BackupTable { folder, recipients } = tables.read("backup")?;
         let keys: Option<BTreeSet<_>> = recipients.split_whitespace().map(recovery_key).collect();
         let Some(keys) = keys.filter(|keys| keys.len() <= MAX_RECIPIENTS) else {
-            let message = format!(
-                "backup.recipients must be at most {MAX_RECIPIENTS} public keys from `quorate backup keygen`, with spaces between them"
+            let rule = format!(
+                "must be at most {MAX_RECIPIENTS} public keys from `quorate backup keygen`, with spaces between them"
             );
-            reader.complain("backup", "recipients", message);
+            tables.refuse("backup", "recipients", rule);
             return None;
         };
-        if folder.is_empty() != keys.is_empty() {
-            let message = "only one of backup.folder and backup.recipients is set; set both";
-            reader.complain("backup", "folder", message);
-            return None;
-        }
 
-        if folder.is_empty() {
-            return None;
+        let folder = tables.optional_path(folder);
+        if folder.is_none() != keys.is_empty() {
+            let message = "only one of backup.folder and backup.recipients is set; set both";
+            tables.complain("backup", "folder", message);
         }
-        Some(Self { folder: base.join(folder), recipients: keys.into_iter().collect() })
+        Some(Self { folder: folder?, recipients: keys.into_iter().collect() })
     }
 }
 

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_host::settings::Reader;
+use quorate_host::settings::Tables;
+use quorate_host::settings::value::{DAY, HOUR, Text, duration};
 use quorate_keystore::{DEVICE_KINDS, Device, Places};
+use serde::Deserialize;
 
 use super::{SealError, Secret};
 use crate::config::{Config, Unlock};
@@ -50,13 +52,18 @@ pub struct Seals {
     pub(super) stop_after: Option<Duration>,
 }
 
-fn read_file(
-    reader: &mut Reader<'_>,
-    table: &str,
-    kind: Option<&str>,
-    base: &Path,
-) -> Option<Unlock> {
-    let path = base.join(reader.text(table, "path", None)?);
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SealTable {
+    #[serde(deserialize_with = "duration::<100, HOUR, _, _>")]
+    probe_interval: Option<Duration>,
+    #[serde(deserialize_with = "duration::<0, { 30 * DAY }, _, _>")]
+    stop_after: Option<Duration>,
+}
+
+fn read_file(tables: &mut Tables<'_>, table: &str, kind: Option<&str>) -> Option<Unlock> {
+    let path: Text = tables.read_key(table, "path")?;
+    let path = tables.path(path);
     Some(match kind? {
         KEY_FILE => Unlock::KeyFile(path),
         _ => Unlock::Passphrase(path),
@@ -65,7 +72,7 @@ fn read_file(
 
 /// Refuses two seals with the same credential name: systemd passes one credential per name, which
 /// both would use.
-fn check_credentials<'s>(reader: &mut Reader<'_>, seals: impl Iterator<Item = &'s Seal>) {
+fn check_credentials<'s>(tables: &mut Tables<'_>, seals: impl Iterator<Item = &'s Seal>) {
     let mut taken = BTreeMap::new();
     for seal in seals {
         if let Some(name) = seal.device().and_then(Device::credential_name)
@@ -75,7 +82,7 @@ fn check_credentials<'s>(reader: &mut Reader<'_>, seals: impl Iterator<Item = &'
             let message = format!(
                 "{TABLE}.{first} and {table} both have the credential {name}; give the new one another `name`"
             );
-            reader.complain(&table, "name", message);
+            tables.complain(&table, "name", message);
         }
     }
 }
@@ -83,33 +90,32 @@ fn check_credentials<'s>(reader: &mut Reader<'_>, seals: impl Iterator<Item = &'
 impl Seals {
     /// Reads these tables and `[unlock]`.
     pub(crate) fn read(
-        reader: &mut Reader<'_>,
+        tables: &mut Tables<'_>,
         base: &Path,
-        store: Option<&Path>,
+        store: &Path,
     ) -> Option<(Unlock, Self)> {
-        let places = Places::new(base, store.and_then(Path::parent).unwrap_or(base));
-        let names = reader.tables_below(TABLE, MAX_SEALS).into_iter();
-        let named: Vec<_> = names.map(|name| Seal::read(reader, name, base, places)).collect();
-        check_credentials(reader, named.iter().flatten());
+        let places = Places::new(base, store.parent().unwrap_or(base));
+        let names = tables.names_below(TABLE, MAX_SEALS).into_iter();
+        let named: Vec<_> = names.map(|name| Seal::read(tables, name, places)).collect();
+        check_credentials(tables, named.iter().flatten());
 
-        let unlock = if named.is_empty() || reader.has_table(UNLOCK) {
-            let kind = reader.choice(UNLOCK, "kind", &[KEY_FILE, PASSPHRASE]);
-            read_file(reader, UNLOCK, kind.as_deref(), base)
+        let unlock = if named.is_empty() || tables.has(UNLOCK) {
+            let kind = tables.read_choice(UNLOCK, "kind", &[KEY_FILE, PASSPHRASE]);
+            read_file(tables, UNLOCK, kind)
         } else {
             Some(Unlock::Seals)
         };
 
-        let interval = reader.duration(TABLE, "probe_interval", 30_000, 100, 3_600_000);
-        let stop_after = reader.duration(TABLE, "stop_after", 0, 0, 2_592_000_000);
+        let SealTable { probe_interval, stop_after } = tables.read(TABLE)?;
         let seals = Self {
             named: named.into_iter().collect::<Option<_>>()?,
-            probe_interval: Duration::from_millis(interval?),
-            stop_after: Some(Duration::from_millis(stop_after?)).filter(|time| !time.is_zero()),
+            probe_interval: probe_interval.unwrap_or(Duration::from_secs(30)),
+            stop_after: stop_after.filter(|time| !time.is_zero()),
         };
 
         if seals.stop_after.is_some() && !seals.named.iter().any(Seal::is_watched) {
             let message = "seal.stop_after needs a seal of kind pkcs11, program or transit";
-            reader.complain(TABLE, "stop_after", message);
+            tables.complain(TABLE, "stop_after", message);
         }
         Some((unlock?, seals))
     }
@@ -128,24 +134,17 @@ impl Seals {
 }
 
 impl Seal {
-    fn read(
-        reader: &mut Reader<'_>,
-        name: String,
-        base: &Path,
-        places: Places<'_>,
-    ) -> Option<Self> {
+    fn read(tables: &mut Tables<'_>, name: String, places: Places<'_>) -> Option<Self> {
         let table = format!("{TABLE}.{name}");
         if name == UNLOCK {
             let message = "the name `unlock` is that of the seal in [unlock]; choose another";
-            reader.complain(TABLE, &name, message);
+            tables.complain(TABLE, &name, message);
         }
 
         let kinds = [&DEVICE_KINDS[..], &[KEY_FILE, PASSPHRASE]].concat();
-        let source = match reader.choice(&table, "kind", &kinds)?.as_str() {
-            kind @ (KEY_FILE | PASSPHRASE) => {
-                Source::File(read_file(reader, &table, Some(kind), base)?)
-            }
-            kind => Source::Device(Box::new(Device::read(reader, &table, kind, places)?)),
+        let source = match tables.read_choice(&table, "kind", &kinds)? {
+            kind @ (KEY_FILE | PASSPHRASE) => Source::File(read_file(tables, &table, Some(kind))?),
+            kind => Source::Device(Box::new(Device::read(tables, &table, kind, places)?)),
         };
         Some(Self { name, source })
     }

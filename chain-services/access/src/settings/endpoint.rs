@@ -8,13 +8,17 @@ use std::{
 use parking_lot::Mutex;
 use quorate_host::{
     secrets::{read_basic_auth, read_secret_line},
-    settings::Reader,
+    settings::{
+        Tables,
+        value::{integer, optional},
+    },
 };
 use quorate_http::{
     Target,
     proxy::{Proxy, with_proxy},
 };
 use quorate_policy::chain::Chain;
+use serde::{Deserialize, Deserializer};
 use zeroize::Zeroizing;
 
 use super::defaults::{ChainDefaults, MAX_CALLS_PER_SECOND};
@@ -46,6 +50,25 @@ impl std::fmt::Debug for EndpointSettings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "EndpointSettings({})", self.name)
     }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct EndpointKeys {
+    #[serde(deserialize_with = "optional")]
+    url: Option<String>,
+    url_file: Option<PathBuf>,
+    ca: Option<PathBuf>,
+    basic_auth_file: Option<PathBuf>,
+    #[serde(deserialize_with = "optional")]
+    header: Option<String>,
+    header_file: Option<PathBuf>,
+    #[serde(deserialize_with = "rate")]
+    calls_per_second: Option<u32>,
+}
+
+fn rate<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u32>, D::Error> {
+    integer::<1, { MAX_CALLS_PER_SECOND as u64 }, _, _>(input).map(Some)
 }
 
 impl EndpointSettings {
@@ -80,40 +103,38 @@ impl EndpointSettings {
         self.calls_per_second.unwrap_or(default)
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>, name: String, base: &Path) -> Option<Self> {
+    pub(super) fn read(tables: &mut Tables<'_>, name: String) -> Option<Self> {
         let table = format!("endpoint.{name}");
-        let [url, url_file, ca, basic_auth_file, header, header_file] =
-            ["url", "url_file", "ca", "basic_auth_file", "header", "header_file"]
-                .map(|key| reader.text(&table, key, Some("")).filter(|text| !text.is_empty()));
-        let rate =
-            reader.integer(&table, "calls_per_second", Some(0), 1, MAX_CALLS_PER_SECOND.into());
-        let calls_per_second =
-            rate.and_then(|rate| u32::try_from(rate).ok()).filter(|rate| *rate > 0);
-        let basic_auth_file = basic_auth_file.map(|file| base.join(file));
-        let proxy = Proxy::read(reader, &table, base);
+        let proxy = Proxy::read(tables, &table);
+        let keys: EndpointKeys = tables.read(&table)?;
+        let EndpointKeys { url, header, calls_per_second, .. } = keys;
+        let [url_file, ca, basic_auth_file, header_file] =
+            [keys.url_file, keys.ca, keys.basic_auth_file, keys.header_file]
+                .map(|path| tables.optional_path(path));
 
-        let secret = |file: String| read_secret_line(&base.join(file));
         let read = || {
             let url = match (url, url_file) {
                 (Some(url), None) => Zeroizing::new(url),
-                (None, Some(file)) => secret(file)?,
+                (None, Some(file)) => read_secret_line(&file)?,
                 _ => return Err("set either url or url_file".to_owned()),
             };
             let header = match (&basic_auth_file, header, header_file) {
                 (None, None, None) => None,
                 (Some(file), None, None) => Some(basic_auth(file)?),
-                (None, Some(name), Some(file)) => Some((header_name(name)?, secret(file)?)),
+                (None, Some(name), Some(file)) => {
+                    Some((header_name(name)?, read_secret_line(&file)?))
+                }
                 _ => return Err("set either basic_auth_file, or header and header_file".to_owned()),
             };
 
             let credentials =
                 Credentials { url, header: Mutex::new(header.map(Arc::new)), basic_auth_file };
-            let settings = Self::new(name, credentials, ca.map(|ca| base.join(ca)).as_deref())?;
+            let settings = Self::new(name, credentials, ca.as_deref())?;
             let target = with_proxy(settings.target, proxy).map_err(|error| error.to_string())?;
             Ok(Self { target, calls_per_second, ..settings })
         };
 
-        read().map_err(|error| reader.complain(&table, "url", format!("{table}: {error}"))).ok()
+        read().map_err(|error| tables.complain(&table, "url", format!("{table}: {error}"))).ok()
     }
 }
 

@@ -6,16 +6,16 @@ use std::{
     time::Duration,
 };
 
-use quorate_host::settings::Reader;
+use quorate_host::settings::{
+    Tables,
+    value::{DAY, duration, integer, list},
+};
 use quorate_policy::{
     chain::{Address, Asset},
     id::WalletId,
 };
 use quorate_service::record;
-
-const TABLE: &str = "watch";
-const BOOKS: &str = "books";
-const DAY_MS: u64 = 86_400_000;
+use serde::{Deserialize, Deserializer};
 
 /// The settings of a watcher.
 #[derive(Clone, Debug)]
@@ -45,102 +45,103 @@ pub struct WatchSettings {
 }
 
 /// The settings of the books.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default)]
 pub struct BookSettings {
     /// The rotation's calls to each endpoint. Zero switches all reconciliation off.
+    #[serde(deserialize_with = "integer::<0, 10_000_000, _, _>")]
     pub calls_per_day: u32,
     /// `None` means on, but a journal from before the books needs a value.
     pub rotation: Option<bool>,
     /// The interval of scans of Bitcoin's coins.
+    #[serde(deserialize_with = "duration::<1_000, { 30 * DAY }, _, _>")]
     pub scan_interval: Duration,
     /// The tokens whose balances change without a transfer.
+    #[serde(deserialize_with = "tokens")]
     pub rebasing: BTreeSet<Asset>,
     /// The watcher's former public keys, whose pages it recovers.
+    #[serde(deserialize_with = "public_keys")]
     pub earlier_keys: Vec<[u8; 32]>,
 }
 
-impl BookSettings {
-    fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        let calls = reader.integer(BOOKS, "calls_per_day", Some(25_000), 0, 10_000_000);
-        let rotation = optional_flag(reader, BOOKS, "rotation");
-        let interval = reader.duration(BOOKS, "scan_interval", DAY_MS / 2, 1_000, 30 * DAY_MS);
-
-        let token = |text: &str| Asset::parse(text).ok().filter(|asset| *asset != Asset::Native);
-        let rebasing = list(reader, BOOKS, "rebasing", "tokens as in the policy", token);
-        let key = |text: &str| hex::decode(text).ok()?.try_into().ok();
-        let keys = list(reader, BOOKS, "earlier_keys", "public keys in hexadecimal", key);
-
-        Some(Self {
-            calls_per_day: u32::try_from(calls?).ok()?,
-            rotation: rotation?,
-            scan_interval: Duration::from_millis(interval?),
-            rebasing: rebasing?,
-            earlier_keys: keys?.into_iter().collect(),
-        })
+impl Default for BookSettings {
+    fn default() -> Self {
+        Self {
+            calls_per_day: 25_000,
+            rotation: None,
+            scan_interval: Duration::from_hours(12),
+            rebasing: BTreeSet::new(),
+            earlier_keys: Vec::new(),
+        }
     }
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct WatchTable {
+    freeze: bool,
+    incidents: Option<PathBuf>,
+    #[serde(deserialize_with = "duration::<1_000, DAY, _, _>")]
+    patience: Option<Duration>,
+    #[serde(deserialize_with = "duration::<100, DAY, _, _>")]
+    allowance_interval: Option<Duration>,
+    #[serde(deserialize_with = "lookahead")]
+    lookahead: Option<u32>,
+    #[serde(deserialize_with = "wallets")]
+    ignore_wallets: BTreeSet<String>,
+    #[serde(deserialize_with = "wallets")]
+    rekeyed_wallets: BTreeSet<String>,
+    #[serde(deserialize_with = "addresses")]
+    expected_spenders: BTreeSet<Address>,
+}
+
 impl WatchSettings {
-    pub(crate) fn read(reader: &mut Reader<'_>, base: &Path, journal: &Path) -> Option<Self> {
-        let audit = record::Settings::read(reader, base);
+    pub(crate) fn read(tables: &mut Tables<'_>, journal: &Path) -> Option<Self> {
+        let audit = record::Settings::read(tables);
         if audit.as_ref().is_some_and(|audit| !audit.enabled) {
-            reader.complain("audit", "enabled", "a watcher needs its log; remove audit.enabled");
+            tables.complain("audit", "enabled", "a watcher needs its log; remove audit.enabled");
         }
+        let revoker = super::read_initiator(tables, "revoke");
+        let books = tables.read("books");
 
-        let revoker = super::read_initiator(reader, "revoke", base);
-
-        let freeze = reader.flag(TABLE, "freeze", false);
-        let incidents = reader.text(TABLE, "incidents", Some(""));
-        let patience = reader.duration(TABLE, "patience", 120_000, 1_000, DAY_MS);
-        let interval = reader.duration(TABLE, "allowance_interval", 30_000, 100, DAY_MS);
-        let lookahead = reader.integer(TABLE, "lookahead", Some(100_000), 1, 2_000_000);
-
-        let wallet = |text: &str| WalletId::parse(text).ok().map(|id| id.to_string());
-        let ignored_wallets = list(reader, TABLE, "ignore_wallets", "wallet ids", wallet);
-        let rekeyed_wallets = list(reader, TABLE, "rekeyed_wallets", "wallet ids", wallet);
-        let address = |text: &str| Address::parse(text).ok();
-        let spenders =
-            list(reader, TABLE, "expected_spenders", "addresses with their checksum", address);
-        let books = BookSettings::read(reader);
-
+        let watch: WatchTable = tables.read("watch")?;
+        let incidents = tables.optional_path(watch.incidents);
         Some(Self {
             audit: audit?,
             revoker,
-            freeze: freeze?,
-            incidents: match incidents?.as_str() {
-                "" => journal.with_file_name("incidents"),
-                named => base.join(named),
-            },
-            patience: Duration::from_millis(patience?),
-            lookahead: u32::try_from(lookahead?).ok()?,
-            ignored_wallets: ignored_wallets?,
-            rekeyed_wallets: rekeyed_wallets?,
-            expected_spenders: spenders?,
-            allowance_interval: Duration::from_millis(interval?),
+            freeze: watch.freeze,
+            incidents: incidents.unwrap_or_else(|| journal.with_file_name("incidents")),
+            patience: watch.patience.unwrap_or(Duration::from_mins(2)),
+            lookahead: watch.lookahead.unwrap_or(100_000),
+            ignored_wallets: watch.ignore_wallets,
+            rekeyed_wallets: watch.rekeyed_wallets,
+            expected_spenders: watch.expected_spenders,
+            allowance_interval: watch.allowance_interval.unwrap_or(Duration::from_secs(30)),
             books: books?,
         })
     }
 }
 
-/// Reads a flag without a default. Returns `None` if it is invalid, and `Some(None)` if missing.
-fn optional_flag(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<Option<bool>> {
-    // The two defaults give different values only if the key is missing.
-    let or_off = reader.flag(table, key, false)?;
-    let or_on = reader.flag(table, key, true)?;
-    Some(if or_off == or_on { Some(or_on) } else { None })
+fn lookahead<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u32>, D::Error> {
+    integer::<1, 2_000_000, _, _>(input).map(Some)
 }
 
-/// Reads a list of texts, each of which `parse` must accept.
-fn list<T: Ord>(
-    reader: &mut Reader<'_>,
-    table: &str,
-    key: &str,
-    expected: &str,
-    parse: impl Fn(&str) -> Option<T>,
-) -> Option<BTreeSet<T>> {
-    let items: Option<_> = reader.texts(table, key)?.iter().map(|text| parse(text)).collect();
-    if items.is_none() {
-        reader.complain(table, key, format!("{table}.{key} must list {expected}"));
-    }
-    items
+fn wallets<'de, D: Deserializer<'de>>(input: D) -> Result<BTreeSet<String>, D::Error> {
+    list(input, "wallet ids", |text| WalletId::parse(text).ok().map(|id| id.to_string()))
+}
+
+fn addresses<'de, D: Deserializer<'de>>(input: D) -> Result<BTreeSet<Address>, D::Error> {
+    list(input, "addresses with their checksum", |text| Address::parse(text).ok())
+}
+
+fn tokens<'de, D: Deserializer<'de>>(input: D) -> Result<BTreeSet<Asset>, D::Error> {
+    list(input, "tokens as in the policy", |text| {
+        Asset::parse(text).ok().filter(|asset| *asset != Asset::Native)
+    })
+}
+
+fn public_keys<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<[u8; 32]>, D::Error> {
+    let key = |text: &str| hex::decode(text).ok()?.try_into().ok();
+    let keys: BTreeSet<_> = list(input, "public keys in hexadecimal", key)?;
+    Ok(keys.into_iter().collect())
 }

@@ -43,11 +43,11 @@ impl Bundle {
                 "pass the .certificate file that `quorate cert sign` wrote for your request",
             ));
         }
-        super::parse(path, &text, |reader| {
-            let cluster = field(reader, "cluster", |text| ClusterFile::parse(text.as_bytes()));
-            let authorities = field(reader, "ca", certificates);
-            let crl = field(reader, "crl", revocation_lists);
-            let certificate = field(reader, "certificate", one_certificate)?;
+        super::parse(path, &text, |tables| {
+            let cluster = field(tables, "cluster", |text| ClusterFile::parse(text.as_bytes()));
+            let authorities = field(tables, "ca", certificates);
+            let crl = field(tables, "crl", revocation_lists);
+            let certificate = field(tables, "certificate", one_certificate)?;
             let root = TrustRoot { cluster: cluster?, authorities: authorities? };
             Some(Self { root, crl: crl?, certificate })
         })

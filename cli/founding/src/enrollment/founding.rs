@@ -99,13 +99,13 @@ impl FoundingFile {
         if !has_format(text, FORMAT) {
             return Err(invalid("is not a founding file"));
         }
-        let (root, recovery_key, hosts, crl, issued) = super::parse(path, text, |reader| {
-            let recovery_key = field(reader, "recovery_key", parse_grouped);
-            let hosts = reader.texts("", "hosts");
-            let cluster = field(reader, "cluster", |text| ClusterFile::parse(text.as_bytes()));
-            let authorities = field(reader, "ca", certificates);
-            let crl = field(reader, "crl", revocation_lists);
-            let issued = field(reader, "certificates", certificates);
+        let (root, recovery_key, hosts, crl, issued) = super::parse(path, text, |tables| {
+            let recovery_key = field(tables, "recovery_key", parse_grouped);
+            let hosts = tables.read_key_or("", "hosts", Vec::<String>::new());
+            let cluster = field(tables, "cluster", |text| ClusterFile::parse(text.as_bytes()));
+            let authorities = field(tables, "ca", certificates);
+            let crl = field(tables, "crl", revocation_lists);
+            let issued = field(tables, "certificates", certificates);
             let root = TrustRoot { cluster: cluster?, authorities: authorities? };
             Some((root, recovery_key?, hosts?, crl?, issued?))
         })?;

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use clap::ValueEnum;
-use quorate_host::settings::Reader;
+use quorate_host::settings::Tables;
 use quorate_policy::{
     chain::Chain,
     credential::CredentialKey,
@@ -83,9 +83,9 @@ impl ServiceKey {
         format!("{prefix}id = \"{}\"\n{prefix}key = \"{}\"\n", self.id, hex::encode(self.key))
     }
 
-    fn read(reader: &mut Reader<'_>, prefix: &str) -> Option<Self> {
-        let id = field(reader, &format!("{prefix}id"), MachineId::parse);
-        let key = field(reader, &format!("{prefix}key"), super::parse_grouped);
+    fn read(tables: &mut Tables<'_>, prefix: &str) -> Option<Self> {
+        let id = field(tables, &format!("{prefix}id"), MachineId::parse);
+        let key = field(tables, &format!("{prefix}key"), super::parse_grouped);
         Some(Self { id: id?, key: key? })
     }
 }
@@ -123,16 +123,16 @@ impl PolicyFragment {
             ))
             .hint(format_args!("pass the {} that `quorate relayer init` wrote", Self::FILE)));
         }
-        super::parse(path, text, |reader| {
-            let cluster_id = field(reader, "cluster_id", ClusterId::parse);
-            let service = ServiceKey::read(reader, "");
-            let role = field(reader, "role", |text| ServiceRole::from_str(text, false))?;
+        super::parse(path, text, |tables| {
+            let cluster_id = field(tables, "cluster_id", ClusterId::parse);
+            let service = ServiceKey::read(tables, "");
+            let role = field(tables, "role", |text| ServiceRole::from_str(text, false))?;
             let (chains, top_up) = match role {
                 ServiceRole::Relayer => {
-                    let top_up = ServiceKey::read(reader, "top_up_");
-                    (read_chains(reader)?, Some(top_up?))
+                    let top_up = ServiceKey::read(tables, "top_up_");
+                    (read_chains(tables)?, Some(top_up?))
                 }
-                ServiceRole::Observer => (read_chains(reader)?, None),
+                ServiceRole::Observer => (read_chains(tables)?, None),
                 ServiceRole::Watcher | ServiceRole::Sweeper => (Vec::new(), None),
             };
             Some(Self { cluster_id: cluster_id?, role, service: service?, chains, top_up })
@@ -168,8 +168,11 @@ impl PolicyFragment {
     }
 }
 
-fn read_chains(reader: &mut Reader<'_>) -> Option<Vec<Chain>> {
-    let chains: Result<_, _> =
-        reader.texts("", "chains")?.iter().map(|name| Chain::parse(name)).collect();
-    chains.map_err(|error| reader.complain("", "chains", format!("chains: {error}"))).ok()
+fn read_chains(tables: &mut Tables<'_>) -> Option<Vec<Chain>> {
+    let chains: Vec<String> = tables.read_key_or("", "chains", Vec::new())?;
+    tables.check(
+        "",
+        "chains",
+        chains.iter().map(|name| Chain::parse(name)).collect::<Result<_, _>>(),
+    )
 }

@@ -39,9 +39,9 @@ impl HostRequests {
         if !has_format(text, FORMAT) {
             return Ok(Self { requests: vec![Request::parse(path, text)?], fragments: Vec::new() });
         }
-        let (requests, fragments) = super::parse(path, text, |reader| {
-            let requests = reader.texts("", "requests");
-            let fragments = reader.texts("", "fragments");
+        let (requests, fragments) = super::parse(path, text, |tables| {
+            let requests = tables.read_key_or("", "requests", Vec::<String>::new());
+            let fragments = tables.read_key_or("", "fragments", Vec::<String>::new());
             Some((requests?, fragments?))
         })?;
         let invalid = |what: String| {

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use quorate_host::settings::{ConfigError, Reader, read_text};
+use quorate_host::settings::{self, ConfigError, read_text, value::Text};
 use quorate_policy::{
     cluster::{ClusterFile, NodeEntry},
     id::ClusterId,
 };
 use quorate_proto::convert::reshare::roster_of;
 
+use super::field;
 use crate::{Error, Result};
 
 /// Reads the file from `quorate node init` as the entry for `index`. Refuses keys with which the
@@ -19,28 +20,23 @@ pub fn read_node_identity(path: &Path, cluster: &ClusterFile, index: u16) -> Res
             .hint("--from takes the request file from `quorate setup node --join`, or the identity.toml from `quorate node init`")
     };
     let text = read_text(path).map_err(|problem| wrong(vec![problem]))?;
-    let mut reader = Reader::new(&text);
-
-    let id = reader.text("", "cluster_id", None);
-    if id.is_some_and(|id| !ClusterId::parse(&id).is_ok_and(|id| id == cluster.cluster_id)) {
-        let message = format!("the file is for another cluster than {}", cluster.cluster_id);
-        reader.complain("", "cluster_id", message);
-    }
-
-    let [identity, exchange] = ["identity", "exchange"].map(|key| {
-        let bytes = hex::FromHex::from_hex(reader.text("", key, None)?).ok();
-        if bytes.is_none() {
-            reader.complain("", key, format!("{key} must be 64 hexadecimal digits"));
+    let (entry, problems) = settings::parse(&text, path, |tables| {
+        if let Some(Text(id)) = tables.read_key("", "cluster_id")
+            && !ClusterId::parse(&id).is_ok_and(|id| id == cluster.cluster_id)
+        {
+            let message = format!("the file is for another cluster than {}", cluster.cluster_id);
+            tables.complain("", "cluster_id", message);
         }
-        bytes
+
+        let [identity, exchange] = ["identity", "exchange"].map(|key| {
+            field(tables, key, |text| {
+                hex::FromHex::from_hex(text).map_err(|_| "must be 64 hexadecimal digits")
+            })
+        });
+        Some(NodeEntry { index, identity: identity?, exchange: exchange? })
     });
 
-    let entry = match (identity, exchange, reader.finish()) {
-        (Some(identity), Some(exchange), problems) if problems.is_empty() => {
-            NodeEntry { index, identity, exchange }
-        }
-        (_, _, problems) => return Err(wrong(problems)),
-    };
+    let entry = entry.ok_or_else(|| wrong(problems))?;
     check_new_node(path, cluster, entry)?;
     Ok(entry)
 }

@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_host::settings::Reader;
+use quorate_host::settings::{Tables, value::Text};
 use quorate_policy::{
     credential::CredentialKey,
     id::{ClusterId, PrincipalId},
@@ -93,27 +93,27 @@ impl Party {
         format!("party = \"{}\"\n{fields}", self.word())
     }
 
-    fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        let key = |reader: &mut Reader<'_>, kinds: &[&str]| {
-            let kind = reader.choice("", "kind", kinds)?;
-            field(reader, "key", |text| CredentialKey::parse(&kind, text))
+    fn read(tables: &mut Tables<'_>) -> Option<Self> {
+        let key = |tables: &mut Tables<'_>, kinds: &[&str]| {
+            let kind = tables.read_choice("", "kind", kinds)?;
+            field(tables, "key", |text| CredentialKey::parse(kind, text))
         };
-        match reader.text("", "party", None)?.as_str() {
+        match tables.read_key::<Text>("", "party")?.0.as_str() {
             "node" => {
                 let [identity, exchange] =
-                    ["identity", "exchange"].map(|name| field(reader, name, parse_grouped));
-                let joins = reader.flag("", "joins", false)?;
+                    ["identity", "exchange"].map(|name| field(tables, name, parse_grouped));
+                let joins = tables.read_key_or("", "joins", false)?;
                 Some(Self::Node { identity: identity?, exchange: exchange?, joins })
             }
-            "coordinator" => field(reader, "address", HostPort::parse_dialable)
+            "coordinator" => field(tables, "address", HostPort::parse_dialable)
                 .map(|address| Self::Coordinator { address }),
-            "governor" => key(reader, &["ed25519", "ssh"]).map(Self::Governor),
-            "approver" => key(reader, &["ed25519", "ssh"]).map(Self::Approver),
-            "backend" => key(reader, &["ed25519"]).map(Self::Backend),
+            "governor" => key(tables, &["ed25519", "ssh"]).map(Self::Governor),
+            "approver" => key(tables, &["ed25519", "ssh"]).map(Self::Approver),
+            "backend" => key(tables, &["ed25519"]).map(Self::Backend),
             "operator" => Some(Self::Operator),
-            "renewal" => field(reader, "role", str::parse).map(Self::Renewal),
+            "renewal" => field(tables, "role", str::parse).map(Self::Renewal),
             _ => {
-                reader.complain("", "party", "party is not one that this version knows");
+                tables.complain("", "party", "party is not one that this version knows");
                 None
             }
         }
@@ -175,11 +175,11 @@ impl Request {
             return Err(Error::invalid(format_args!("{} is not a request file", path.display()))
                 .hint("pass a .request file from `quorate setup` or `quorate cert request`"));
         }
-        let (cluster_id, name, party, csr) = super::parse(path, text, |reader| {
-            let cluster_id = field(reader, "cluster_id", ClusterId::parse);
-            let name = field(reader, "name", PrincipalId::parse);
-            let party = Party::read(reader);
-            let csr = reader.text("", "csr", None);
+        let (cluster_id, name, party, csr) = super::parse(path, text, |tables| {
+            let cluster_id = field(tables, "cluster_id", ClusterId::parse);
+            let name = field(tables, "name", PrincipalId::parse);
+            let party = Party::read(tables);
+            let csr = tables.read_key("", "csr").map(|Text(csr)| csr);
             Some((cluster_id?, name?, party?, csr?))
         })?;
         let spki = csr::verify(&csr, &common_name(&cluster_id, &name, &party)).map_err(|why| {

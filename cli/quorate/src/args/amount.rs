@@ -10,7 +10,7 @@ use quorate_policy::{
 pub(super) use quorate_policy_editors::typed_amount as for_policy;
 
 /// Accepts an amount whose number has one reading. Its unit is resolved later, by the policy.
-pub(super) fn typed(text: &str) -> Result<String, UnitError> {
+pub(crate) fn typed(text: &str) -> Result<String, UnitError> {
     WrittenAmount::check_typed(text)?;
     Ok(text.to_owned())
 }

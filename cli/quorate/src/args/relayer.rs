@@ -139,7 +139,7 @@ pub(crate) struct RelayerInitArgs {
     #[arg(long = "ceiling", value_name = "AMOUNT", value_parser = super::amount::for_policy)]
     pub(crate) ceilings: Vec<WrittenAmount>,
     /// Sweeper: the time between passes [default: 10m]
-    #[arg(long, value_name = "DURATION", value_parser = Period::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = super::transfer::positive_period)]
     pub(crate) every: Option<Period>,
     /// Sweeper: a wallet to sweep; repeatable [default: all with deposit addresses]
     #[arg(long = "wallet", value_name = "WALLET")]

@@ -297,7 +297,7 @@ pub(crate) struct TransferSweepArgs {
     pub(crate) initiator: InitiatorArgs,
 }
 
-fn positive_period(text: &str) -> Result<Period, String> {
+pub(crate) fn positive_period(text: &str) -> Result<Period, String> {
     let period = Period::parse(text).map_err(|error| error.to_string())?;
     Some(period)
         .filter(|period| period.as_ms() > 0)

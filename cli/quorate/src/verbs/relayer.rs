@@ -55,7 +55,7 @@ pub(super) async fn run(context: &Context, command: RelayerCommand) -> Result<Re
         RelayerCommand::Add(args) => policy::change::service::add(context, &args).await,
         RelayerCommand::Run(args) => serve(Service::Relayer, &args).await,
         RelayerCommand::Observe(args) => serve(Service::Observer, &args).await,
-        RelayerCommand::Sweep(args) => sweeper::run(context.output, &args).await,
+        RelayerCommand::Sweep(args) => sweeper::run(context, &args).await,
         RelayerCommand::Check { config } => check_any(context, &config).await,
     }
 }
@@ -71,11 +71,7 @@ pub(super) async fn run_watcher(context: &Context, command: WatcherCommand) -> R
 
 /// Checks the service whose configuration is at `path`, of whichever kind.
 async fn check_any(context: &Context, path: &Path) -> Result<Reply, Fail> {
-    if SweeperConfig::is_at(path) {
-        sweeper::check(context.output, path).await
-    } else {
-        check(path).await
-    }
+    if SweeperConfig::is_at(path) { sweeper::check(context, path).await } else { check(path).await }
 }
 
 async fn serve(kind: Service, args: &RunArgs) -> Result<Reply, Fail> {

@@ -8,7 +8,7 @@ mod repeats;
 pub(super) mod report;
 mod results;
 mod send;
-mod sweep;
+pub(super) mod sweep;
 
 use std::time::Duration;
 
@@ -29,7 +29,6 @@ use crate::{
             TargetState, TransferArgs, TransferCommand, TransferListArgs, TransferStatusArgs,
         },
     },
-    certificate_metrics,
     context::{ACTIVE_VERSION, Context},
     fail::{Exit, Fail},
     output::{Reply, printable},
@@ -64,10 +63,7 @@ async fn dispatch(context: &Context, command: TransferCommand) -> Result<Reply, 
         TransferCommand::Status(args) => status(context, &args).await,
         TransferCommand::List(args) => list(context, args).await,
         TransferCommand::Import(args) => import::run(context, &args).await,
-        TransferCommand::Sweep(args) => {
-            let sweeping = sweep::run(context, &args);
-            certificate_metrics::serve_during(context, args.metrics, "sweeper", sweeping).await
-        }
+        TransferCommand::Sweep(args) => sweep::run(context, &args).await,
         TransferCommand::Balances(args) => {
             balances::run(context, &args.wallet.unwrap_or_default()).await
         }

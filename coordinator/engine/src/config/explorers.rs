@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_host::settings::Reader;
+use quorate_host::settings::{Tables, value::Text};
 use quorate_policy::chain::Chain;
 
 use super::Config;
@@ -14,13 +14,13 @@ const PLACEHOLDER: &str = "{hash}";
 const MAX_TEMPLATE: usize = 512;
 
 /// Reads the URL templates by chain name.
-pub(super) fn read(reader: &mut Reader<'_>) -> BTreeMap<String, String> {
+pub(super) fn read(tables: &mut Tables<'_>) -> BTreeMap<String, String> {
     let mut templates = BTreeMap::new();
-    for key in reader.keys(TABLE) {
-        let Some(template) = reader.text(TABLE, &key, None) else {
+    for key in tables.keys(TABLE) {
+        let Some(Text(template)) = tables.read_key(TABLE, key) else {
             continue;
         };
-        match Chain::parse(&key) {
+        match Chain::parse(key) {
             Ok(chain) if is_template(&template) => {
                 templates.insert(chain.to_string(), template);
             }
@@ -28,11 +28,11 @@ pub(super) fn read(reader: &mut Reader<'_>) -> BTreeMap<String, String> {
                 let message = format!(
                     "the explorer of {key} must be an https:// or http:// URL of at most {MAX_TEMPLATE} bytes with {PLACEHOLDER} after its host, such as \"https://etherscan.io/tx/{PLACEHOLDER}\""
                 );
-                reader.complain(TABLE, &key, message);
+                tables.complain(TABLE, key, message);
             }
             Err(_) => {
                 let message = "each key of [explorers] must be a chain, such as \"ethereum:1\"";
-                reader.complain(TABLE, &key, message);
+                tables.complain(TABLE, key, message);
             }
         }
     }

@@ -2,16 +2,18 @@
 
 use std::{
     net::{IpAddr, SocketAddr},
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::Duration,
 };
 
 use hyper::http::uri::Authority;
 use ipnet::IpNet;
-use quorate_host::settings::Reader;
+use quorate_host::settings::{
+    Tables,
+    value::{HOUR, Text, duration, integer, list, listen},
+};
 use quorate_policy::codec::is_identifier;
-
-use super::{count, millis, read_listen};
+use serde::{Deserialize, Deserializer};
 
 const TABLE: &str = "http";
 
@@ -141,133 +143,151 @@ pub fn is_this_machine(host: &str) -> bool {
         || address.is_ok_and(|address| address.is_loopback())
 }
 
-/// Returns `None` if the table is absent, or invalid; problems are reported to the reader.
-pub(super) fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Http> {
-    if !reader.has_table(TABLE) {
-        return None;
-    }
+/// The keys of the listener, apart from TLS.
+#[derive(Deserialize)]
+struct ListenerKeys {
+    #[serde(deserialize_with = "listen")]
+    listen: SocketAddr,
+    origin: Option<Text>,
+    console: Option<bool>,
+    #[serde(default, deserialize_with = "operators")]
+    operators: Vec<String>,
+    #[serde(default, deserialize_with = "origins")]
+    cors_origins: Vec<Origin>,
+    #[serde(default = "default_connections", deserialize_with = "integer::<4, 65_536, _, _>")]
+    connections: usize,
+    #[serde(default, deserialize_with = "duration::<100, 600_000, _, _>")]
+    client_timeout: Option<Duration>,
+    #[serde(default, deserialize_with = "duration::<100, { 2 * HOUR }, _, _>")]
+    idle_timeout: Option<Duration>,
+}
 
-    let listen = read_listen(reader, TABLE, None);
-    let tls = read_tls(reader, base);
-    let is_plain = tls == Some(HttpTls::None);
-    if is_plain && listen.is_some_and(|listen| !listen.ip().is_loopback()) {
-        let message = "with http.tls = \"none\", http.listen must be a loopback address; other machines need \"files\" or \"proxy\"";
-        reader.complain(TABLE, "listen", message);
-    }
-    if listen.is_some_and(|listen| listen.port() == 0) {
-        reader.complain(TABLE, "listen", "http.listen needs a port other than 0");
-    }
+#[derive(Deserialize)]
+struct TlsKeys {
+    cert: Option<PathBuf>,
+    key: Option<PathBuf>,
+    client_certificates: Option<bool>,
+    #[serde(default, deserialize_with = "networks")]
+    proxies: Vec<IpNet>,
+}
 
-    let origin = read_origin(reader, listen, tls.as_ref());
+const fn default_connections() -> usize {
+    512
+}
 
-    let console = reader.flag(TABLE, "console", true);
-    let operators = list(reader, "operators", "a name of the policy", |name| {
-        is_identifier(name).then(|| name.to_owned())
-    });
-    let cors_origins = list(
-        reader,
-        "cors_origins",
-        "an origin such as \"https://app.example.com\"",
-        Origin::parse,
-    );
+fn operators<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    list(input, "names of the policy", |name| is_identifier(name).then(|| name.to_owned()))
+}
 
-    let connections = count(reader, TABLE, "connections", 512, 4, 65_536);
-    let client_timeout =
-        millis(reader, (TABLE, "client_timeout"), Duration::from_secs(20), 100, 600_000);
-    let idle = match tls {
-        Some(HttpTls::Proxy(_)) => PROXY_IDLE,
-        _ => client_timeout.unwrap_or(PROXY_IDLE),
-    };
-    let idle_timeout = millis(reader, (TABLE, "idle_timeout"), idle, 100, 7_200_000);
+fn origins<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Origin>, D::Error> {
+    list(input, "origins such as \"https://app.example.com\"", Origin::parse)
+}
 
-    Some(Http {
-        listen: listen?,
-        origin: origin?,
-        tls: tls?,
-        console: console?,
-        operators,
-        cors_origins,
-        connections: connections?,
-        client_timeout: client_timeout?,
-        idle_timeout: idle_timeout?,
+fn networks<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<IpNet>, D::Error> {
+    list(input, "addresses, or networks such as \"10.0.0.0/24\"", |text| {
+        text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
     })
 }
 
-/// Reads the origin, whose scheme must match the TLS mode. `listen` and `tls` are `None` if
-/// invalid.
-fn read_origin(
-    reader: &mut Reader<'_>,
-    listen: Option<SocketAddr>,
+/// Returns `None` if the table is absent or invalid.
+pub(super) fn read(tables: &mut Tables<'_>) -> Option<Http> {
+    if !tables.has(TABLE) {
+        return None;
+    }
+
+    let tls = read_tls(tables);
+    let keys: ListenerKeys = tables.read(TABLE)?;
+    let listen = keys.listen;
+    if tls == Some(HttpTls::None) && !listen.ip().is_loopback() {
+        let message = "with http.tls = \"none\", http.listen must be a loopback address; other machines need \"files\" or \"proxy\"";
+        tables.complain(TABLE, "listen", message);
+    }
+    if listen.port() == 0 {
+        tables.refuse(TABLE, "listen", "needs a port other than 0");
+    }
+
+    let origin = check_origin(tables, keys.origin, listen, tls.as_ref())?;
+    let tls = tls?;
+    let client_timeout = keys.client_timeout.unwrap_or(Duration::from_secs(20));
+    let default_idle = if matches!(tls, HttpTls::Proxy(_)) { PROXY_IDLE } else { client_timeout };
+    Some(Http {
+        listen,
+        origin,
+        tls,
+        console: keys.console.unwrap_or(true),
+        operators: keys.operators,
+        cors_origins: keys.cors_origins,
+        connections: keys.connections,
+        client_timeout,
+        idle_timeout: keys.idle_timeout.unwrap_or(default_idle),
+    })
+}
+
+/// Parses the origin, whose scheme must match the TLS mode. `tls` is `None` if it is invalid.
+fn check_origin(
+    tables: &mut Tables<'_>,
+    text: Option<Text>,
+    listen: SocketAddr,
     tls: Option<&HttpTls>,
 ) -> Option<Origin> {
     let is_plain = tls == Some(&HttpTls::None);
-    let local = format!("http://localhost:{}", listen.map_or(80, |listen| listen.port().max(1)));
-    let default = if is_plain { Some(local.as_str()) } else { None };
-    let text = reader.text(TABLE, "origin", default)?;
-    if let Some(origin) = Origin::parse(&text)
+    if text.is_none() && !is_plain {
+        tables.refuse(TABLE, "origin", "is missing");
+        return None;
+    }
+
+    let local = format!("http://localhost:{}", listen.port().max(1));
+    if let Some(origin) = Origin::parse(&Text::or(text, &local))
         && (tls.is_none() || origin.is_https() != is_plain)
     {
         return Some(origin);
     }
 
-    let like = default.unwrap_or("https://pay.example.com");
+    let like = if is_plain { &local } else { "https://pay.example.com" };
     let message =
         format!("with this http.tls, http.origin must be like \"{like}\", without a path");
-    reader.complain(TABLE, "origin", message);
+    tables.complain(TABLE, "origin", message);
     None
 }
 
-fn read_tls(reader: &mut Reader<'_>, base: &Path) -> Option<HttpTls> {
-    let choice = reader.choice(TABLE, "tls", &["files", "proxy", "none"]);
-    let uses_files = choice.as_deref() == Some("files");
-    let default_path = if uses_files { None } else { Some("") };
-    let cert = reader.text(TABLE, "cert", default_path);
-    let key = reader.text(TABLE, "key", default_path);
-    let client_certificates = reader.flag(TABLE, "client_certificates", uses_files);
-    let proxies =
-        list(reader, "proxies", "an address, or a network such as \"10.0.0.0/24\"", |text| {
-            text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
-        });
+fn read_tls(tables: &mut Tables<'_>) -> Option<HttpTls> {
+    let choice = tables.read_choice(TABLE, "tls", &["files", "proxy", "none"]);
+    let TlsKeys { cert, key, client_certificates, proxies } = tables.read(TABLE)?;
     let choice = choice?;
-    let cert = cert?;
-    let key = key?;
-    let client_certificates = client_certificates?;
+    let [cert, key] = [cert, key].map(|path| tables.optional_path(path));
+    let client_certificates = client_certificates.unwrap_or(choice == "files");
 
     // Refuse options without effect: they would suggest a protection that does not exist.
     for (name, is_given, needs) in [
-        ("cert", !cert.is_empty(), "files"),
-        ("key", !key.is_empty(), "files"),
+        ("cert", cert.is_some(), "files"),
+        ("key", key.is_some(), "files"),
         ("client_certificates", client_certificates, "files"),
         ("proxies", !proxies.is_empty(), "proxy"),
     ] {
         if is_given && choice != needs {
-            reader.complain(TABLE, name, format!("http.{name} needs http.tls = \"{needs}\""));
+            tables.refuse(TABLE, name, format_args!("needs http.tls = \"{needs}\""));
         }
     }
-    if choice == "proxy" && proxies.is_empty() {
-        reader.complain(
-            TABLE,
-            "proxies",
-            "http.proxies must name the addresses that the proxy connects from",
-        );
-    }
 
-    Some(match choice.as_str() {
+    match choice {
         "files" => {
-            HttpTls::Files { cert: base.join(cert), key: base.join(key), client_certificates }
+            for (name, _) in
+                [("cert", &cert), ("key", &key)].iter().filter(|(_, path)| path.is_none())
+            {
+                tables.refuse(TABLE, name, "is missing");
+            }
+            Some(HttpTls::Files { cert: cert?, key: key?, client_certificates })
         }
-        "proxy" => HttpTls::Proxy(Proxies(proxies)),
-        _ => HttpTls::None,
-    })
-}
-
-fn list<T>(reader: &mut Reader<'_>, key: &str, what: &str, parse: fn(&str) -> Option<T>) -> Vec<T> {
-    let mut items = Vec::new();
-    for text in reader.texts(TABLE, key).unwrap_or_default() {
-        match parse(&text) {
-            Some(item) => items.push(item),
-            None => reader.complain(TABLE, key, format!("http.{key}: {text:?} is not {what}")),
+        "proxy" => {
+            if proxies.is_empty() {
+                tables.refuse(
+                    TABLE,
+                    "proxies",
+                    "must name the addresses that the proxy connects from",
+                );
+            }
+            Some(HttpTls::Proxy(Proxies(proxies)))
         }
+        _ => Some(HttpTls::None),
     }
-    items
 }

@@ -3,14 +3,17 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_host::settings::Tables;
+use quorate_host::settings::value::duration;
 use quorate_http::Target;
+use quorate_service::sinks::endpoint_id;
+use quorate_wallet_server::review::ReviewSettings;
+use serde::Deserialize;
 
-use super::Tables;
 use crate::webhook::WebhookSettings;
 
 /// The reference libraries of Standard Webhooks verify only signatures that name an endpoint.
 const DEFAULT_ENDPOINT_ID: &str = "wallet-server";
-const MAX_ENDPOINT_ID: usize = 256;
 /// Three attempts and their pauses fit the 30 seconds that the library gives an event.
 const MAX_CALL_MS: u64 = 8000;
 
@@ -25,46 +28,92 @@ pub(crate) enum DatabaseSettings {
     Postgres { url_file: PathBuf, ca: Option<PathBuf> },
 }
 
-impl Tables<'_> {
-    pub(super) fn webhook(&mut self, table: &str) -> Option<WebhookSettings> {
-        let target = Target::read(&mut self.reader, table, self.base);
-        let timeout_ms = self.reader.duration(table, "timeout", 5000, 100, MAX_CALL_MS);
-        let endpoint_id = self.reader.text(table, "endpoint_id", Some(DEFAULT_ENDPOINT_ID));
-        let endpoint_id = endpoint_id.filter(|id| !id.is_empty());
+#[derive(Deserialize)]
+#[serde(default)]
+struct WebhookKeys {
+    #[serde(deserialize_with = "duration::<100, MAX_CALL_MS, _, _>")]
+    timeout: Duration,
+    #[serde(deserialize_with = "endpoint_id")]
+    endpoint_id: Option<String>,
+}
 
-        // Dots separate the fields of the signed content.
-        let is_plain = |id: &str| id.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'.');
-        if endpoint_id.as_ref().is_some_and(|id| !is_plain(id) || id.len() > MAX_ENDPOINT_ID) {
-            let message = format!(
-                "{table}.endpoint_id must be at most {MAX_ENDPOINT_ID} ASCII characters, without dots or spaces"
+impl Default for WebhookKeys {
+    fn default() -> Self {
+        Self { timeout: Duration::from_secs(5), endpoint_id: Some(DEFAULT_ENDPOINT_ID.to_owned()) }
+    }
+}
+
+pub(super) fn read_webhook(tables: &mut Tables<'_>, table: &str) -> Option<WebhookSettings> {
+    let target = Target::read(tables, table);
+    let WebhookKeys { timeout, endpoint_id } = tables.read(table)?;
+    // An empty id is a mistake here, because the default is not empty.
+    if endpoint_id.is_none() {
+        tables.refuse(table, "endpoint_id", "must be a non-empty string");
+    }
+    Some(WebhookSettings { target: target?, endpoint_id, timeout })
+}
+
+/// What happens to a kind of request that the review cannot judge.
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(rename_all = "lowercase")]
+enum Judge {
+    #[default]
+    Decline,
+    Hook,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct HookKeys {
+    exit_keys: bool,
+    undecoded: Judge,
+    call_suffixes: Judge,
+    unlisted_assets: Judge,
+}
+
+/// Reads the optional table `[hook]`, and tells `review` what is left to the hook.
+pub(super) fn read_hook(
+    tables: &mut Tables<'_>,
+    review: &mut ReviewSettings,
+) -> Option<HookSettings> {
+    if !tables.has("hook") {
+        return None;
+    }
+    let keys: HookKeys = tables.read("hook")?;
+    review.call_suffixes = keys.call_suffixes == Judge::Hook;
+    review.unlisted_assets = keys.unlisted_assets == Judge::Hook;
+    Some(HookSettings {
+        webhook: read_webhook(tables, "hook")?,
+        approves_undecoded: keys.undecoded == Judge::Hook,
+        has_exit_keys: keys.exit_keys,
+    })
+}
+
+#[derive(Deserialize)]
+struct DatabaseTable {
+    path: Option<PathBuf>,
+    url_file: Option<PathBuf>,
+    ca: Option<PathBuf>,
+}
+
+pub(super) fn read_database(
+    tables: &mut Tables<'_>,
+    table: &str,
+    default_file: &str,
+) -> Option<DatabaseSettings> {
+    let DatabaseTable { path, url_file, ca } = tables.read(table)?;
+    match [path, url_file, ca].map(|path| tables.optional_path(path)) {
+        [None, Some(url_file), ca] => Some(DatabaseSettings::Postgres { url_file, ca }),
+        [path, None, None] => {
+            Some(DatabaseSettings::Sqlite(path.unwrap_or_else(|| tables.path(default_file))))
+        }
+        _ => {
+            tables.complain(
+                table,
+                "path",
+                format!("[{table}] takes either path, or url_file and ca"),
             );
-            self.reader.complain(table, "endpoint_id", message);
-        }
-
-        let timeout = Duration::from_millis(timeout_ms?);
-        Some(WebhookSettings { target: target?, endpoint_id, timeout })
-    }
-
-    pub(super) fn hook(&mut self) -> Option<HookSettings> {
-        if !self.reader.has_table("hook") {
-            return None;
-        }
-        let webhook = self.webhook("hook");
-        let has_exit_keys = self.reader.flag("hook", "exit_keys", false);
-        let approves_undecoded = self.is_left_to_hook("undecoded");
-        Some(HookSettings { webhook: webhook?, approves_undecoded, has_exit_keys: has_exit_keys? })
-    }
-
-    pub(super) fn database(&mut self, table: &str, default_file: &str) -> DatabaseSettings {
-        match ["path", "url_file", "ca"].map(|key| self.path(table, key)) {
-            [None, Some(url_file), ca] => DatabaseSettings::Postgres { url_file, ca },
-            [path, url_file, ca] => {
-                if url_file.is_some() || ca.is_some() {
-                    let message = format!("[{table}] takes either path, or url_file and ca");
-                    self.reader.complain(table, "path", message);
-                }
-                DatabaseSettings::Sqlite(path.unwrap_or_else(|| self.base.join(default_file)))
-            }
+            None
         }
     }
 }

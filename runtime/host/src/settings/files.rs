@@ -5,6 +5,37 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use serde::Deserialize;
+
+use super::{Tables, value::text};
+
+/// The table `[tls]`: a service's certificates for the cluster's mutual TLS, all PEM.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Tls {
+    /// The cluster's certificate authority.
+    #[serde(deserialize_with = "text")]
+    pub ca: PathBuf,
+    /// The revocation list of that authority.
+    #[serde(deserialize_with = "text")]
+    pub crl: PathBuf,
+    /// The service's certificate chain.
+    #[serde(deserialize_with = "text")]
+    pub cert: PathBuf,
+    /// Its private key; mode 0600.
+    #[serde(deserialize_with = "text")]
+    pub key: PathBuf,
+}
+
+impl Tls {
+    /// Reads the table, and resolves its paths.
+    pub fn read(tables: &mut Tables<'_>) -> Option<Self> {
+        let Self { ca, crl, cert, key } = tables.read("tls")?;
+        let [ca, crl, cert, key] = [ca, crl, cert, key].map(|path| tables.path(path));
+        Some(Self { ca, crl, cert, key })
+    }
+}
+
 /// Locates a public file of the cluster: at the configured path or, if that does not exist, under
 /// the same name next to the configuration.
 ///

@@ -1,26 +1,32 @@
 //! `quorate relayer sweep`: runs `quorate transfer sweep` as a service, from a configuration file.
 
 use std::{
-    ffi::{OsStr, OsString},
     net::SocketAddr,
     path::{Path, PathBuf},
 };
 
-use clap::FromArgMatches as _;
-use quorate_host::settings::{Problem, Reader};
+use quorate_host::settings::{
+    self, Problem, Tables,
+    value::{Text, converted, optional_listen},
+};
 use quorate_node_cli::{args::RunArgs, config::ConfigFile, service, user::User};
 use quorate_policy::time::Period;
 use quorate_service::systemd::{self, Supervision};
+use serde::{Deserialize, Deserializer, de::Error as _};
 use toml_edit::Array;
 
 use crate::{
     args::{
+        Common, InitiatorArgs, amount,
         relayer::RelayerInitArgs,
-        tree::{CommandLine, strict_command},
+        transfer::{TransferSweepArgs, positive_period},
     },
+    context::Context,
     fail::Fail,
-    output::{Output, Reply},
-    verbs,
+    lifetime,
+    offline::Source,
+    output::Reply,
+    verbs::transfer::sweep,
 };
 
 const TABLE: &str = "sweep";
@@ -44,20 +50,58 @@ pub(super) fn table(args: &RelayerInitArgs) -> String {
     )
 }
 
-/// A sweeper's configuration, as flags of `quorate transfer sweep`.
+/// A sweeper's configuration.
 pub(in crate::verbs) struct SweeperConfig {
-    flags: Vec<OsString>,
-    every: String,
-    metrics: Option<SocketAddr>,
-    /// The files that it reads.
-    files: Vec<PathBuf>,
+    args: TransferSweepArgs,
+    cluster: PathBuf,
+}
+
+/// The keys at the top of the file.
+#[derive(Deserialize)]
+struct TopKeys {
+    id: Text,
+    key: Text,
+    cluster: Text,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SweepTable {
+    #[serde(deserialize_with = "amounts")]
+    over: Vec<String>,
+    #[serde(deserialize_with = "amounts")]
+    ceiling: Vec<String>,
+    wallets: Vec<String>,
+    #[serde(deserialize_with = "interval")]
+    every: Option<Period>,
+}
+
+#[derive(Deserialize)]
+struct MetricsTable {
+    #[serde(default, deserialize_with = "optional_listen")]
+    listen: Option<SocketAddr>,
+}
+
+fn amounts<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    let texts = Vec::<String>::deserialize(input)?;
+    texts.iter().map(|text| amount::typed(text).map_err(D::Error::custom)).collect()
+}
+
+fn interval<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Period>, D::Error> {
+    converted(input, positive_period).map(Some)
 }
 
 impl SweeperConfig {
     /// Returns whether a file is a sweeper's configuration.
     pub(super) fn is_at(path: &Path) -> bool {
-        let text = quorate_host::settings::read_text(path);
-        text.is_ok_and(|text| Reader::new(&text).has_table(TABLE))
+        let mut has_table = false;
+        if let Ok(text) = settings::read_text(path) {
+            settings::parse(&text, path, |tables| {
+                has_table = tables.has(TABLE);
+                Some(())
+            });
+        }
+        has_table
     }
 
     /// Lists the problems of a configuration, without any network call.
@@ -67,12 +111,12 @@ impl SweeperConfig {
             Err(fail) => return vec![fail.message],
         };
 
-        let files = config.files.iter().map(PathBuf::as_path).collect();
-        let mut problems = user.read_problems(files);
-        if let Err(fail) = config.command_line(path, config.service_flags()) {
-            problems.push(fail.message);
-        }
-        problems
+        let certificate = ["tls.pem", "tls.key"].map(|name| config.identity().join(name));
+        let files = [&config.cluster]
+            .into_iter()
+            .chain(&config.args.initiator.initiator_key)
+            .chain(&certificate);
+        user.read_problems(files.map(PathBuf::as_path).collect())
     }
 
     fn load(path: &Path) -> Result<Self, Fail> {
@@ -81,89 +125,53 @@ impl SweeperConfig {
     }
 
     fn parse(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
-        let mut reader = Reader::new(text);
-        let base = path.parent().unwrap_or_else(|| Path::new("."));
-        let config = Self::read(&mut reader, base);
-        (config, reader.finish())
+        settings::parse(text, path.parent().unwrap_or_else(|| Path::new(".")), Self::read)
     }
 
-    /// Reads a configuration whose paths are relative to `base`.
-    fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
-        // Every key is read before the first `?`, so that the reader collects all problems.
-        let id = reader.text("", "id", None);
-        let key = reader.text("", "key", None);
-        let cluster = reader.text("", "cluster", None);
-        let thresholds = reader.texts(TABLE, "over");
-        let ceilings = reader.texts(TABLE, "ceiling");
-        let wallets = reader.texts(TABLE, "wallets");
-        let every = reader.text(TABLE, "every", Some(&DEFAULT_INTERVAL.to_string()));
-        let metrics = match reader.text("metrics", "listen", Some("")) {
-            Some(address) if !address.is_empty() => {
-                reader.listen_address("metrics", &address, "127.0.0.1:9464")
-            }
-            _ => None,
-        };
-
-        let key = base.join(key?);
-        let cluster = base.join(cluster?);
-        let identity = cluster.with_file_name("client");
-        let mut flags = vec![
-            flag("initiator", id?),
-            flag("initiator-key", &key),
-            // Explicit, so that the environment cannot select another identity.
-            flag("as", &identity),
-            flag("cluster", &cluster),
-        ];
-        flags.extend(thresholds?.iter().map(|amount| flag("over", amount)));
-        flags.extend(ceilings?.iter().map(|amount| flag("ceiling", amount)));
-        flags.extend(wallets?.iter().map(|wallet| flag("wallet", wallet)));
-
-        let files = vec![cluster, key, identity.join("tls.pem"), identity.join("tls.key")];
-        Some(Self { flags, every: every?, metrics, files })
-    }
-
-    /// Returns the flags that only the running service has, and `check` omits.
-    fn service_flags(&self) -> Vec<OsString> {
-        let mut flags = vec![flag("every", &self.every)];
-        if let Some(address) = self.metrics {
-            flags.push(flag("metrics", address.to_string()));
+    fn read(tables: &mut Tables<'_>) -> Option<Self> {
+        let metrics: MetricsTable = tables.read("metrics")?;
+        let sweep: SweepTable = tables.read(TABLE)?;
+        if sweep.over.is_empty() && sweep.ceiling.is_empty() {
+            tables.refuse(TABLE, "over", "needs an amount, unless sweep.ceiling has one");
         }
-        flags
+
+        let top: TopKeys = tables.read("")?;
+        let args = TransferSweepArgs {
+            over: sweep.over,
+            ceiling: sweep.ceiling,
+            wallet: sweep.wallets,
+            every: Some(sweep.every.unwrap_or(DEFAULT_INTERVAL)),
+            valid_for: lifetime::UNSTATED,
+            metrics: metrics.listen,
+            dry_run: false,
+            initiator: InitiatorArgs {
+                initiator: Some(top.id.0),
+                initiator_key: Some(tables.path(top.key)),
+            },
+        };
+        Some(Self { args, cluster: tables.path(top.cluster) })
     }
 
-    /// Returns `quorate transfer sweep` with the file's flags and more.
-    fn command_line(&self, path: &Path, more: Vec<OsString>) -> Result<CommandLine, Fail> {
-        let mut words = Vec::from(["quorate", "transfer", "sweep"].map(OsString::from));
-        words.extend_from_slice(&self.flags);
-        words.extend(more);
+    fn identity(&self) -> PathBuf {
+        self.cluster.with_file_name("client")
+    }
 
-        strict_command()
-            .try_get_matches_from(words)
-            .and_then(|matches| CommandLine::from_arg_matches(&matches))
-            .map_err(|error| invalid_setting(path, &error))
+    /// Returns a context in which neither the environment nor a profile selects another identity.
+    fn context(&self, caller: &Context) -> Context {
+        let common = Common {
+            cluster: self.cluster.clone(),
+            identity: Some(self.identity()),
+            trust: None,
+            ..caller.common
+        };
+        Context { common, output: caller.output, source: Source::Coordinator, profile_signer: None }
     }
 }
 
-/// Describes an invalid flag as a problem of the file at `path`.
-fn invalid_setting(path: &Path, error: &clap::Error) -> Fail {
-    // The later paragraphs are about the command line, which the operator has not typed.
-    let text = error.to_string();
-    let first_paragraph = text.split("\n\n").next().unwrap_or_default();
-    let cause = first_paragraph.trim_start_matches("error: ");
-    Fail::invalid(format_args!("{}: {cause}", path.display()))
-        .hint(format_args!("correct the key of that name in [{TABLE}]"))
-}
-
-fn flag(name: &str, value: impl AsRef<OsStr>) -> OsString {
-    let mut flag = OsString::from(format!("--{name}="));
-    flag.push(value);
-    flag
-}
-
-pub(super) async fn run(output: Output, args: &RunArgs) -> Result<Reply, Fail> {
+pub(super) async fn run(context: &Context, args: &RunArgs) -> Result<Reply, Fail> {
     let config = SweeperConfig::load(&args.config)?;
-    let line = config.command_line(&args.config, config.service_flags())?;
-    let sweeping = verbs::start(line, None, output);
+    let context = config.context(context);
+    let sweeping = sweep::run(&context, &config.args);
 
     let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT)?;
     let _supervision = Supervision::begin();
@@ -177,8 +185,9 @@ pub(super) async fn run(output: Output, args: &RunArgs) -> Result<Reply, Fail> {
 }
 
 /// Makes one pass that sends nothing.
-pub(super) async fn check(output: Output, path: &Path) -> Result<Reply, Fail> {
+pub(super) async fn check(context: &Context, path: &Path) -> Result<Reply, Fail> {
     let config = SweeperConfig::load(path)?;
-    let line = config.command_line(path, vec!["--dry-run".into()])?;
-    verbs::start(line, None, output).await
+    let context = config.context(context);
+    let args = TransferSweepArgs { every: None, metrics: None, dry_run: true, ..config.args };
+    sweep::run(&context, &args).await
 }

@@ -12,13 +12,21 @@ use serde_json::json;
 use super::{active_policy, open_initiator};
 use crate::{
     args::transfer::TransferSweepArgs,
+    certificate_metrics,
     context::Context,
     fail::{Exit, Fail},
     lifetime,
     output::Reply,
 };
 
-pub(super) async fn run(context: &Context, args: &TransferSweepArgs) -> Result<Reply, Fail> {
+pub(in crate::verbs) async fn run(
+    context: &Context,
+    args: &TransferSweepArgs,
+) -> Result<Reply, Fail> {
+    certificate_metrics::serve_during(context, args.metrics, "sweeper", sweep(context, args)).await
+}
+
+async fn sweep(context: &Context, args: &TransferSweepArgs) -> Result<Reply, Fail> {
     let thresholds = Thresholds::parse(&args.over, Purpose::Sweep)?;
     let ceilings = Thresholds::parse(&args.ceiling, Purpose::Ceiling)?;
     let (id, key) = open_initiator(context, &args.initiator)?;
