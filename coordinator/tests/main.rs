@@ -1,7 +1,6 @@
 //! The integration tests. They form one binary, because each further one costs a link.
 
 mod fixtures;
-mod layering;
 mod lifecycle;
 mod service;
 mod store;

@@ -46,7 +46,7 @@
 //! # Layers
 //!
 //! The table omits modules that only this workspace needs. The source has five layers, and each imports only those
-//! before it in this table. `tests/decisions/layers.rs` checks that.
+//! before it in this table.
 //!
 //! | folder in `src/` | contents |
 //! |---|---|

@@ -28,7 +28,6 @@ mod ethereum_calls;
 mod gate;
 mod governance;
 mod headlines;
-mod layers;
 mod limits;
 mod lint;
 mod long_history;

@@ -3,6 +3,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test whose fixture is broken should stop there")]
 
+use std::assert_matches;
+
 use ed25519_dalek::SigningKey;
 use proptest::prelude::*;
 use quorate_policy::approval::{Approval, Decision, Mismatch, display_digest, summary_lines};
@@ -304,7 +306,7 @@ fn only_the_note_may_be_non_ascii() {
     ] {
         assert!(text.contains(from));
         let refused = Statement::parse(text.replace(from, to).as_bytes());
-        assert!(matches!(refused, Err(StatementError::NotText { .. })), "{to}: {refused:?}");
+        assert_matches!(refused, Err(StatementError::NotText { .. }), "{to}: {refused:?}");
     }
     // A forbidden note is rejected in both the intent and the statement.
     for hidden in ["a\u{202e}b", "שלום", "Pru\u{308}fung", "a\u{a0}b"] {

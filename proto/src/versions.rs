@@ -10,14 +10,12 @@ use thiserror::Error;
 /// The version of every greeting. A peer that announces no version supports only this one.
 pub const GREETING: u32 = 1;
 
-/// The first version whose hosts can read a policy with schema 4.
-pub const POLICY_SCHEMA_4: u32 = 17;
-
-/// The first version in which a batch can include calls for reservation proofs.
-pub const BATCHED_PROOFS: u32 = 17;
-
 /// The software name and version that services report, with the highest supported frame version.
 pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.17");
+
+/// The ways to upgrade a cluster that has no version in common with this build.
+pub const UPGRADE_PATHS: &str =
+    "a cluster older than 0.2.0 upgrades through 0.2.0, or with all hosts stopped";
 
 /// An inclusive range of supported versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,10 +25,8 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// The versions that this build supports. Version 15 is that of release 0.1.7. Version 16 has the
-    /// same frames, and its hosts send none of the forms that served earlier releases. Version 17
-    /// is [`POLICY_SCHEMA_4`] and [`BATCHED_PROOFS`].
-    pub const OURS: Self = Self { lowest: 15, highest: 17 };
+    /// The versions that this build supports. Version 17 is that of release 0.2.0.
+    pub const OURS: Self = Self { lowest: 17, highest: 17 };
 
     /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised
     /// to at least `lowest`.
@@ -128,8 +124,8 @@ mod tests {
 
     #[test]
     fn build_supports_the_previous_release_and_no_earlier_one() {
-        assert_eq!(Versions::OURS.common(Versions::said(1, 15)), Ok(15));
-        Versions::OURS.common(Versions::said(1, 14)).unwrap_err();
+        assert_eq!(Versions::OURS.common(Versions::said(15, 17)), Ok(17));
+        Versions::OURS.common(Versions::said(1, 15)).unwrap_err();
     }
 
     #[test]

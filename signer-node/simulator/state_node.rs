@@ -1,6 +1,7 @@
 //! The node's real decision state and clock, on an in-memory store and without a runtime.
 
 use parking_lot::Mutex;
+use std::assert_matches;
 use std::sync::{Arc, LazyLock};
 
 use quorate_clock::ClockLimits;
@@ -218,7 +219,7 @@ impl StateNode {
             // The engine accepts an existing row too. That of an expired transfer's round stays in
             // the store after it has left memory.
             let written = self.store.lock().commit(effects.into_rows(), Some(self.clock.mark()));
-            assert!(matches!(written, Ok(()) | Err(StoreError::Conflict { .. })), "{written:?}");
+            assert_matches!(written, Ok(()) | Err(StoreError::Conflict { .. }));
             self.state.limits.record(&row);
         }
         Ok(())

@@ -7,7 +7,7 @@
 //!
 //! [`Engine`] is the public face of the components: `wiring` builds them, and `dispatch` routes
 //! calls and peer messages to them. Each holds the components below it that it uses, and none knows
-//! the engine. `tests/structure.rs` lists the allowed imports.
+//! the engine.
 //!
 //! # Lock order
 //!
@@ -77,7 +77,6 @@ use std::sync::Arc;
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::context::SummaryVersion;
 use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
     CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading,
@@ -93,7 +92,7 @@ use self::wiring::Components;
 use crate::config::Config;
 use crate::seal::Watch;
 
-pub(crate) use self::peers::versions::{UPGRADE_PATHS, describe_mismatch};
+pub(crate) use self::peers::versions::describe_mismatch;
 pub use self::startup::OpenError;
 pub use self::time::TimeSource;
 pub use status::SOFTWARE;
@@ -182,21 +181,9 @@ impl Engine {
     /// # Errors
     /// [`NodeRefusal`] if the policy does not know the request's initiator or wallet, or the request
     /// does not decode.
-    pub fn read(&self, call: &ReadingCall) -> Result<SignedReading, NodeRefusal> {
-        self.summarize(call, SummaryVersion::V1)
-    }
-
-    /// Like [`Self::read`], for either version of the summary.
-    ///
-    /// # Errors
-    /// Those of [`Self::read`].
-    pub fn summarize(
-        &self,
-        call: &ReadingCall,
-        version: SummaryVersion,
-    ) -> Result<SignedReading, NodeRefusal> {
+    pub fn summarize(&self, call: &ReadingCall) -> Result<SignedReading, NodeRefusal> {
         self.0.revert.check(Precondition::Running)?;
-        self.0.announcements.summarize(call, version)
+        self.0.announcements.summarize(call)
     }
 
     /// Returns a receiver for the node's unsolicited frames, in [`FRAME_VERSION`]. It replaces any

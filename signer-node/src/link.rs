@@ -20,7 +20,6 @@ use std::sync::Arc;
 
 use quorate_io::backoff::Backoff;
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
-use quorate_policy::context::SummaryVersion;
 use quorate_policy::optional_families::OptionalFamilies;
 use quorate_proto::frames::{Answer, status_digest};
 use quorate_proto::limits;
@@ -29,7 +28,7 @@ use quorate_proto::v1::{
     Challenge, CoordinatorFrame, Failure, FailureCode, Hello, HelloProof, NodeFrame,
     coordinator_frame, node_frame,
 };
-use quorate_proto::versions::{GREETING, TooFarApart, Versions};
+use quorate_proto::versions::{GREETING, TooFarApart, UPGRADE_PATHS, Versions};
 use quorate_tls::{
     config::{Files, read_leaf},
     dial::{Target, connect},
@@ -46,7 +45,7 @@ use tonic::transport::Channel;
 use self::calls::CallReceiver;
 use self::reader::SummaryStream;
 use crate::config::Config;
-use crate::engine::{Engine, SOFTWARE, UPGRADE_PATHS, describe_mismatch};
+use crate::engine::{Engine, SOFTWARE, describe_mismatch};
 use crate::seal::random;
 
 /// Capacity of the queue of outgoing frames.
@@ -264,7 +263,7 @@ impl CoordinatorLink {
         }
     }
 
-    /// Connects once, and serves all streams until the link or a summary stream ends.
+    /// Connects once, and serves all streams until the link or the summary stream ends.
     async fn session(&self, target: Target) -> Result<(), DisconnectReason> {
         let recorder = self.engine.recorder();
         let channel = connect(target).await;
@@ -274,25 +273,24 @@ impl CoordinatorLink {
         }
 
         let handshake = timeout(HANDSHAKE_TIMEOUT, self.handshake(channel.clone()));
-        let (link, [v1, v2]) =
+        let (link, summaries) =
             handshake.await.map_err(|_| DisconnectReason::HandshakeTimeout)??;
 
         tokio::select! {
             // If both end, report the link's error.
             biased;
             ended = self.exchange_frames(link) => ended,
-            ended = self.answer_summary_calls(v1) => ended,
-            ended = self.answer_summary_calls(v2) => ended,
+            ended = self.answer_summary_calls(summaries) => ended,
             never = self.report_waits(channel.clone()) => match never {},
             never = self.witness(channel) => match never {},
         }
     }
 
-    /// Negotiates the frame version, opens the summary streams and proves the node's identity.
+    /// Negotiates the frame version, opens the summary stream and proves the node's identity.
     async fn handshake(
         &self,
         channel: Channel,
-    ) -> Result<(OpenLink, [Option<SummaryStream>; 2]), DisconnectReason> {
+    ) -> Result<(OpenLink, Option<SummaryStream>), DisconnectReason> {
         let mut client = NodeLinkClient::new(channel.clone())
             .max_decoding_message_size(limits::COORDINATOR_FRAME)
             .max_encoding_message_size(limits::NODE_FRAME);
@@ -310,14 +308,11 @@ impl CoordinatorLink {
         let version = agreed_version(&challenge)?;
 
         // Opened before the proof, so that a node that appears connected can be asked for summaries.
-        let summaries = tokio::try_join!(
-            SummaryStream::open(channel.clone(), SummaryVersion::V1),
-            SummaryStream::open(channel, SummaryVersion::V2),
-        )?;
+        let summaries = SummaryStream::open(channel).await?;
 
         let proof = HelloProof { signature: self.engine.prove(&nonce).to_vec().into() };
         send_body(&outgoing, GREETING, node_frame::Body::HelloProof(proof)).await?;
-        Ok((OpenLink { outgoing, incoming, version }, summaries.into()))
+        Ok((OpenLink { outgoing, incoming, version }, summaries))
     }
 
     /// Exchanges frames until the link ends.

@@ -1,6 +1,8 @@
 //! Tests of creating a new node's store.
 #![cfg(test)]
 
+use std::assert_matches;
+
 use std::os::unix::fs::PermissionsExt as _;
 
 use quorate_core::identity::IdentityPublic;
@@ -19,10 +21,10 @@ fn a_passphrase_opens_its_store_and_nothing_is_overwritten() {
     std::fs::write(&pass, "correct horse battery\n").unwrap();
     std::fs::set_permissions(&pass, std::fs::Permissions::from_mode(0o644)).unwrap();
     let unlock = Unlock::Passphrase(pass.clone());
-    assert!(matches!(
+    assert_matches!(
         create_store(&path, &unlock, &cluster),
         Err(InitError::Seal(SealError::File(_)))
-    ));
+    );
     assert!(!path.exists());
     std::fs::set_permissions(&pass, std::fs::Permissions::from_mode(0o600)).unwrap();
     let made = create_store(&path, &unlock, &cluster).unwrap();

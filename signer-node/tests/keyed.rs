@@ -1,6 +1,8 @@
 //! Tests of the store's keyed tables: lookup, replacement, expiry and tamper detection.
 #![cfg(test)]
 
+use std::assert_matches;
+
 use std::path::Path;
 
 use quorate_testkit::files::until_released;
@@ -64,7 +66,7 @@ async fn a_closed_store_reports_no_disk_fault() {
     let read_error = store.lookup(Table::Names, b"name").unwrap_err();
     let write_error = write(&store, Vec::new(), 1).await.unwrap_err();
     for error in [read_error, write_error] {
-        assert!(matches!(error, StoreError::Unavailable { .. }), "{error}");
+        assert_matches!(error, StoreError::Unavailable { .. });
         assert!(!error.to_string().contains("disk"), "{error}");
     }
 }
@@ -168,8 +170,9 @@ async fn a_tampered_bucket_is_never_used() {
                     store.lookup(table, b"one").unwrap_err()
                 }
             };
-            assert!(
-                matches!(damage, StoreError::Damaged { table, .. } if table == name),
+            assert_matches!(
+                damage,
+                StoreError::Damaged { table, .. } if table == name,
                 "{sql}: {damage}"
             );
         }
@@ -182,7 +185,7 @@ async fn a_tampered_bucket_is_never_used() {
                 "{attach} INSERT OR REPLACE INTO {name} SELECT * FROM old.{name}; INSERT OR REPLACE INTO tags SELECT * FROM old.tags"
             ),
         );
-        assert!(matches!(open(&copy), Err(StoreError::Damaged { .. })));
+        assert_matches!(open(&copy), Err(StoreError::Damaged { .. }));
     }
 }
 

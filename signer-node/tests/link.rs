@@ -2,6 +2,8 @@
 //! reconnection.
 #![cfg(test)]
 
+use std::assert_matches;
+
 use std::time::Duration;
 
 use quorate_cluster_testkit::certificates::CertificateFolder;
@@ -225,14 +227,16 @@ async fn a71_the_node_proves_its_roster_key_and_reports_itself() {
     // Heartbeats are unsolicited, and so are attempts to reach other nodes.
     for _ in 0..2 {
         let frame = link.told().await;
-        assert!(
-            matches!((frame.call_id, frame.body), (0, Some(Answer::Status(status))) if status.index == 1)
+        assert_matches!(
+            (frame.call_id, frame.body),
+            (0, Some(Answer::Status(status))) if status.index == 1
         );
     }
     link.send(9, Call::StatusQuery(v1::StatusQuery {})).await;
     let answer = link.answer().await;
-    assert!(
-        matches!((answer.call_id, answer.body), (9, Some(Answer::Status(status))) if status.clock_ms > 0 && status.keys.is_empty())
+    assert_matches!(
+        (answer.call_id, answer.body),
+        (9, Some(Answer::Status(status))) if status.clock_ms > 0 && status.keys.is_empty()
     );
     fixture.end().await;
 }
@@ -248,7 +252,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
         link.send(5, Call::StatusQuery(v1::StatusQuery {})).await;
         let answer = link.answer().await;
         assert_eq!(answer.version, chosen);
-        assert!(matches!(answer.body, Some(Answer::Status(_))));
+        assert_matches!(answer.body, Some(Answer::Status(_)));
         assert_eq!(link.receive().await.unwrap().version, chosen, "unasked");
         link.version = other;
         link.send(6, Call::StatusQuery(v1::StatusQuery {})).await;
@@ -457,7 +461,7 @@ async fn a_node_keeps_a_link_to_each_coordinator_also_to_one_that_is_added() {
         link.send(7, Call::StatusQuery(v1::StatusQuery {})).await;
         assert_eq!(link.answer().await.version, version);
         let told = link.told().await;
-        assert!(matches!(told.body, Some(Answer::Status(_))), "{told:?}");
+        assert_matches!(told.body, Some(Answer::Status(_)), "{told:?}");
     }
     // A lost link is redialled, and the other stays up.
     drop(first);

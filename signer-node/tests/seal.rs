@@ -4,6 +4,7 @@
 
 use signer_node::config::Unlock;
 use signer_node::seal::{Effort, Kind, Label, Owner, SealError, Secret, Vault};
+use std::assert_matches;
 use std::os::unix::fs::PermissionsExt as _;
 
 // Types that hold a secret or prove a durable write must not be cloneable.
@@ -52,10 +53,10 @@ fn the_wrong_secret_is_told_apart_from_a_changed_wrap() {
             SealError::Malformed("data key".to_owned())
         );
         let other = Owner::new("c-01", [2; 32]);
-        assert!(matches!(
+        assert_matches!(
             Vault::unlock(&good, other, &wrapped).unwrap_err(),
             SealError::Swapped { .. }
-        ));
+        );
     }
     let (_, wrapped) = vault();
     let text = Secret::Passphrase(vec![1; 32].into());
@@ -92,9 +93,9 @@ fn a83_a_swapped_record_is_detected_and_named() {
     ];
     for other in others {
         let error = vault.open(&other, &record).unwrap_err();
-        assert!(
-            matches!(&error, SealError::Swapped { expected, .. } if *expected == other.to_string()),
-            "{error}"
+        assert_matches!(
+            &error,
+            SealError::Swapped { expected, .. } if *expected == other.to_string()
         );
     }
     // Rewriting the header to match does not help: the associated data differs.
@@ -105,7 +106,7 @@ fn a83_a_swapped_record_is_detected_and_named() {
     assert_eq!(vault.open(&other, &rewritten).unwrap_err(), SealError::Damaged(other.to_string()));
     // A node that shares the key file cannot open the record either.
     let (foreign, _) = Vault::create(&key_file(1), Owner::new("c-01", [2; 32]), CHEAP).unwrap();
-    assert!(matches!(foreign.open(&label, &record).unwrap_err(), SealError::Swapped { .. }));
+    assert_matches!(foreign.open(&label, &record).unwrap_err(), SealError::Swapped { .. });
     let same = Vault::unlock(&key_file(1), owner(), &wrapped).unwrap();
     assert_eq!(same.open(&label, &record).unwrap().as_slice(), b"secret");
 }
@@ -130,15 +131,12 @@ fn secret_files_are_read_strictly() {
     write(&format!("{}\n", "ab".repeat(32)), 0o600);
     assert!(Secret::read(&Unlock::KeyFile(path.clone())).is_ok());
     write(&"ab".repeat(31), 0o600);
-    assert!(matches!(
-        Secret::read(&Unlock::KeyFile(path.clone())).unwrap_err(),
-        SealError::File(_)
-    ));
+    assert_matches!(Secret::read(&Unlock::KeyFile(path.clone())).unwrap_err(), SealError::File(_));
     write("\n", 0o600);
-    assert!(matches!(
+    assert_matches!(
         Secret::read(&Unlock::Passphrase(path.clone())).unwrap_err(),
         SealError::File(_)
-    ));
+    );
     write("pass", 0o644);
     let error = Secret::read(&Unlock::Passphrase(path)).unwrap_err();
     assert!(error.to_string().contains("mode 0644"), "{error}");

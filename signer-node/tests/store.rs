@@ -1,6 +1,8 @@
 //! Tests of the store: group commit, every kind of damage, two processes and a full disk.
 #![cfg(test)]
 
+use std::assert_matches;
+
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
@@ -139,7 +141,7 @@ fn the_wrong_secret_and_the_wrong_node_are_named() {
     assert_eq!(wrong, StoreError::Seal(SealError::WrongSecret("key file")));
     until_released(&path);
     let other = Store::open(&path, &secret(), Owner::new("c-01", [2; 32])).unwrap_err();
-    assert!(matches!(other, StoreError::Seal(SealError::Swapped { .. })), "{other}");
+    assert_matches!(other, StoreError::Seal(SealError::Swapped { .. }));
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
     assert!(open(&path).unwrap_err().to_string().contains("0644"));
 }
@@ -214,7 +216,7 @@ fn a_truncated_or_overwritten_file_does_not_start() {
         let Err(error) = open(&path) else {
             panic!("the store opened with {length} of {} bytes", whole.len());
         };
-        assert!(matches!(error, StoreError::Damaged { .. }), "{length}: {error}");
+        assert_matches!(error, StoreError::Damaged { .. }, "{length}: {error}");
     }
     // Corruption of any single page is detected too.
     for page in 0..whole.len() / 4_096 {
@@ -427,7 +429,7 @@ fn a_full_disk_is_unavailable_and_recovers() {
             }
             assert!(written < 1_000);
         };
-        assert!(matches!(error, StoreError::Unavailable { .. }), "{error}");
+        assert_matches!(error, StoreError::Unavailable { .. });
         assert!(error.to_string().contains("free space"), "{error}");
         std::fs::remove_file(&ballast).unwrap();
         store

@@ -1,5 +1,7 @@
 //! `quorate address`, from a spreadsheet's file to a payment and a removal.
 
+use std::assert_matches;
+
 use quorate_client::{Error, Fix, Order};
 use quorate_demo::transactions::solana::transfer;
 use quorate_founding::sample;
@@ -73,7 +75,7 @@ async fn can_pay(world: &TestCluster, name: &str, to: [u8; 32]) -> bool {
         world.client.wait(prepared.id(), WAIT_TIMEOUT).await
     };
     let paid = paid.await;
-    assert!(matches!(paid, Ok(_) | Err(Error::Fix(Fix::Denied { .. }))), "{paid:?}");
+    assert_matches!(paid, Ok(_) | Err(Error::Fix(Fix::Denied { .. })));
     paid.is_ok()
 }
 

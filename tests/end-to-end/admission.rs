@@ -1,6 +1,7 @@
 //! Admission control: invalid certificates against a running coordinator.
 
 use std::{
+    assert_matches,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -96,16 +97,17 @@ async fn a72_only_a_certificate_of_this_cluster_with_the_right_role_is_admitted(
     let foreign = issue(&foreign, Role::Client, &dir.path().join("foreign"));
     let refused =
         attempt(&options(&file, &foreign, &layout.ca())).await.expect_err("another cluster");
-    assert!(
-        matches!(refused, Error::Fix(Fix::Config { .. })),
+    assert_matches!(
+        refused,
+        Error::Fix(Fix::Config { .. }),
         "the client must refuse before it connects: {refused:?}"
     );
 
     let client = cluster.client("client").await.expect("a client");
     let refused = client.create_key("k", "ed25519", 2, |_| ()).await.expect_err("not an operator");
-    assert!(matches!(refused, Error::Fix(Fix::NotAuthorised { .. })), "{refused:?}");
+    assert_matches!(refused, Error::Fix(Fix::NotAuthorised { .. }));
     let refused = client.keys().await.expect_err("not an operator");
-    assert!(matches!(refused, Error::Fix(Fix::NotAuthorised { .. })), "{refused:?}");
+    assert_matches!(refused, Error::Fix(Fix::NotAuthorised { .. }));
 
     for identity in ["client", "operator"] {
         let code = link(&cluster, &layout.identity(identity), hello(&cluster, 1)).await;

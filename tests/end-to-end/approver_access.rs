@@ -1,5 +1,6 @@
 //! What an approver's certificate may do with keys and key operations, and what it may not.
 
+use std::assert_matches;
 use std::path::Path;
 
 use cli::people;
@@ -41,7 +42,7 @@ fn sign(
 #[track_caller]
 fn assert_not_authorised<T: std::fmt::Debug>(result: Result<T, Error>) {
     let error = result.expect_err("a refusal");
-    assert!(matches!(error, Error::Fix(Fix::NotAuthorised { .. })), "{error:?}");
+    assert_matches!(error, Error::Fix(Fix::NotAuthorised { .. }));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! `quorate audit` on logs that the tests write themselves.
 
 use std::{
-    fs,
+    assert_matches, fs,
     io::{BufRead as _, BufReader},
     process::{Command, Stdio},
 };
@@ -336,7 +336,7 @@ async fn a_bundle_lists_the_parts_of_an_archived_log_that_it_was_not_given() {
         let missing = reply["missing"].as_array().expect("a list").iter().map(Value::to_string);
         Vec::from_iter(missing.filter(|gap| gap.contains("pass the archive")))
     };
-    assert!(matches!(&gaps("--log made/node-1/audit")[..], [gap] if gap.contains("before 256")));
-    assert!(matches!(&gaps("--log archive")[..], [gap] if gap.contains("from 256")));
+    assert_matches!(&gaps("--log made/node-1/audit")[..], [gap] if gap.contains("before 256"));
+    assert_matches!(&gaps("--log archive")[..], [gap] if gap.contains("from 256"));
     assert!(gaps("--log archive --log made/node-1/audit").is_empty());
 }

@@ -1,5 +1,6 @@
 //! Ethereum and Bitcoin payments through the whole system, validated by each chain's own software.
 
+use std::assert_matches;
 use std::time::Instant;
 
 use bitcoin::{
@@ -238,8 +239,9 @@ async fn bitcoins_consensus_code_accepts_inputs_at_two_child_keys() {
     blind.inputs[0].witness_utxo = Some(previous[0].output[0].clone());
     blind.inputs[0].non_witness_utxo = None;
     let refused = chains.pay("btc", "without", &blind.serialize()).await;
-    assert!(
-        matches!(refused, Err(Error::Fix(Fix::Malformed { .. }))),
+    assert_matches!(
+        refused,
+        Err(Error::Fix(Fix::Malformed { .. })),
         "a p2wpkh input without its whole previous transaction: {refused:?}"
     );
 }

@@ -1,6 +1,7 @@
 //! SIGKILL during key generation and signing: no partial key, no reused nonce, no changed result.
 
 use std::{
+    assert_matches,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
@@ -274,8 +275,9 @@ async fn a88_limit_counters_survive_restarts() {
         );
     }
     for reaction in answers[0].values() {
-        assert!(
-            matches!(reaction, Reaction::Refused(failure) if failure.code() == FailureCode::Limit),
+        assert_matches!(
+            reaction,
+            Reaction::Refused(failure) if failure.code() == FailureCode::Limit,
             "the nodes remember: {reaction:?}"
         );
     }

@@ -1,5 +1,6 @@
 //! Deposit addresses through a real cluster, the Rust client and the command line.
 
+use std::assert_matches;
 use std::fs;
 
 use alloy_primitives::keccak256;
@@ -164,7 +165,7 @@ async fn two_hundred_deposit_addresses_are_swept_with_equal_amounts() {
     let twice = sweep_from(99_999, "twice").await.expect_err("a duplicate");
     assert!(twice.to_string().contains("already submitted"), "{twice}");
     let outside = sweep_from(100_000, "outside").await;
-    assert!(matches!(outside, Err(Error::Fix(Fix::Malformed { .. }))), "{outside:?}");
+    assert_matches!(outside, Err(Error::Fix(Fix::Malformed { .. })));
 
     check_command_line(&cluster, &deposits, &sweep);
 }

@@ -6,6 +6,7 @@
 mod another_custodian;
 
 use std::{
+    assert_matches,
     io::{BufRead as _, BufReader},
     net::{SocketAddr, TcpStream},
     path::Path,
@@ -304,7 +305,7 @@ fn an_exchange_takes_at_most_twenty_two_commands_and_no_editor() {
     assert!(commands.len() <= MAX_COMMANDS, "{commands:#?}");
     for command in &commands {
         let program = command.split(' ').next();
-        assert!(matches!(program, Some("quorate" | "anvil" | "curl")), "{command}");
+        assert_matches!(program, Some("quorate" | "anvil" | "curl"), "{command}");
         assert!(!command.contains([';', '&', '|', '$', '`', '>']), "{command}");
         assert!(!command.contains("policy edit"), "{command}");
     }

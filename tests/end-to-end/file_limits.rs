@@ -1,6 +1,7 @@
 //! Every file is read with a size limit.
 
 use std::{
+    assert_matches,
     fs::{self, File},
     io::{self, Read as _},
     os::unix::fs::PermissionsExt as _,
@@ -100,5 +101,5 @@ fn a_passphrase_file_may_be_larger_than_a_key_file() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     fs::write(&file, vec![7; 8 << 20]).expect("written");
     let secret = Secret::read(&Unlock::Passphrase(file.path().to_owned())).expect("it fits");
-    assert!(matches!(secret, Secret::Passphrase(bytes) if bytes.len() == 8 << 20));
+    assert_matches!(secret, Secret::Passphrase(bytes) if bytes.len() == 8 << 20);
 }

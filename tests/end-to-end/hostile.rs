@@ -1,6 +1,6 @@
 //! Nodes driven by an attacker who has the coordinator's port, certificate, key and traffic.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{assert_matches, collections::BTreeMap, time::Duration};
 
 use cli::people;
 use quorate_client::Prepared;
@@ -139,7 +139,7 @@ async fn governance(world: &TestCluster, rogue: &Rogue) {
     for signatures in [vec![], vec![one.clone().into()], vec![one.clone().into(), one.into()]] {
         let install = InstallPolicy { document: loosened.clone().into_bytes().into(), signatures };
         let answer = rogue.ask(1, Ask::InstallPolicy(install)).await.expect("an answer");
-        assert!(matches!(answer, Answer::Failure(_)), "too few signatures: {answer:?}");
+        assert_matches!(answer, Answer::Failure(_), "too few signatures: {answer:?}");
     }
 
     // One approver may freeze. The coordinator can neither forge a freeze nor lift one with a
@@ -155,10 +155,10 @@ async fn governance(world: &TestCluster, rogue: &Rogue) {
         })
     };
     let answer = rogue.ask(1, order(vec![&by_nobody])).await.expect("an answer");
-    assert!(matches!(answer, Answer::Failure(_)), "a forged freeze: {answer:?}");
+    assert_matches!(answer, Answer::Failure(_), "a forged freeze: {answer:?}");
     let by_bob = world.cluster.sign("bob", &freeze).expect("signed");
     let answer = rogue.ask(1, order(vec![&by_bob])).await.expect("an answer");
-    assert!(matches!(&answer, Answer::FreezeState(state) if state.frozen), "{answer:?}");
+    assert_matches!(&answer, Answer::FreezeState(state) if state.frozen);
     let unfreeze = Statement::Unfreeze(Unfreeze { common: common("alice") });
     let by_alice = world.cluster.sign("alice", &unfreeze).expect("signed");
     for statements in [vec![&by_alice], vec![&by_alice, &by_alice], vec![&by_bob]] {
@@ -211,15 +211,16 @@ async fn a44_the_same_commitments_never_sign_twice() {
         })
     };
     let answer = rogue.ask(1, sign(&first, 1)).await.expect("an answer");
-    assert!(matches!(answer, Answer::Share(_)), "the policy allows it: {answer:?}");
+    assert_matches!(answer, Answer::Share(_), "the policy allows it: {answer:?}");
     for (prepared, attempt) in [(&second, 1), (&first, 2), (&first, 1)] {
         let answer = rogue.ask(1, sign(prepared, attempt)).await.expect("an answer");
         let Answer::Failure(failure) = &answer else {
             panic!("a second share from the same nonces: {answer:?}");
         };
         let code = failure.code();
-        assert!(
-            matches!(code, FailureCode::Stale | FailureCode::Replayed | FailureCode::Unknown),
+        assert_matches!(
+            code,
+            FailureCode::Stale | FailureCode::Replayed | FailureCode::Unknown,
             "{failure:?}"
         );
     }

@@ -1,5 +1,6 @@
 //! A backend whose initiator key is held by an external key service.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use ed25519_dalek::{Signer as _, SigningKey};
@@ -37,9 +38,9 @@ async fn a_key_service_initiates_a_payment_and_its_failures_create_no_request() 
         signer.expect("a wallet").sign(raw.clone()).await
     };
     let end = pay(Err(KeyError::Unavailable("busy".to_owned()))).await;
-    assert!(matches!(end, Err(Error::Retry(_))), "{end:?}");
+    assert_matches!(end, Err(Error::Retry(_)));
     let end = pay(Err(KeyError::Refused("no grant".to_owned()))).await;
-    assert!(matches!(end, Err(Error::Fix(Fix::NotAuthorised { .. }))), "{end:?}");
+    assert_matches!(end, Err(Error::Fix(Fix::NotAuthorised { .. })));
     let end = pay(Ok(SigningKey::from_bytes(&[1; 32]))).await;
     let said = end.expect_err("another key").to_string();
     assert!(said.contains("it is by another key"), "{said}");

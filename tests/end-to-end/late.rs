@@ -1,6 +1,6 @@
 //! Solana payments that are approved before they have a blockhash.
 
-use std::{os::unix::fs::PermissionsExt as _, path::PathBuf};
+use std::{assert_matches, os::unix::fs::PermissionsExt as _, path::PathBuf};
 
 use cli::people;
 use quorate_client::{Error, Fix, Order, Prepared, State, late::Completion};
@@ -46,7 +46,7 @@ async fn a_backend_supplies_the_blockhash_after_approval() {
 
     // A blockhash supplied before approval would be wasted.
     let early = world.client.put_blockhash(id, [5; 32], sample::INITIATOR, key).await;
-    assert!(matches!(early, Err(Error::Ask(_))), "{early:?}");
+    assert_matches!(early, Err(Error::Ask(_)));
 
     let waiting = {
         let (client, key) = (world.client.clone(), key.clone());
@@ -65,7 +65,7 @@ async fn a_backend_supplies_the_blockhash_after_approval() {
     assert_eq!(solana::blockhash_of(end.signed_tx()), Some([6; 32]));
 
     let second = world.client.put_blockhash(id, [7; 32], sample::INITIATOR, key).await;
-    assert!(matches!(second, Err(Error::Fix(Fix::Conflict { .. }))), "{second:?}");
+    assert_matches!(second, Err(Error::Fix(Fix::Conflict { .. })));
 }
 
 fn program(world: &TestCluster, name: &str, body: &str) -> PathBuf {

@@ -1,6 +1,6 @@
 //! The names of wallets, assets and states in what people read beside signed data.
 
-use std::{fs, path::Path};
+use std::{assert_matches, fs, path::Path};
 
 use prost::Message as _;
 use quorate_client::connect::ClusterState;
@@ -80,7 +80,7 @@ fn reserves(backend: &Backend, root: &Path) {
         "audit reserves prove --challenge audit-7 --wallet eth-hot --rpc {url} --initiator backend --initiator-key client/initiator.key"
     );
     let hurried = run(root, &format!("{prove} --out hurried.json --wait 0"));
-    assert!(matches!(hurried.status.code(), Some(0 | 5)), "{hurried:?}");
+    assert_matches!(hurried.status.code(), Some(0 | 5), "{hurried:?}");
     let is_named =
         |said: &str| said.contains(" ETH\n") && said.contains(&format!(" USDC (erc20:{token})"));
     let said = text_of(root, &format!("{prove} --out proof.json"), 0);

@@ -1,6 +1,7 @@
 //! A payment that is requested again: much later, after a timeout, or after the coordinator lost
 //! data.
 
+use std::assert_matches;
 use std::fs;
 
 use quorate_client::{Error, Fix, Signer, error::NOT_PROOF};
@@ -148,8 +149,8 @@ async fn a_payment_is_found_behind_a_thousand_newer_requests() {
 
     let other = world.order("0-0", 1_000).await;
     let refused = world.client.submit(&other).await;
-    assert!(
-        matches!(&refused, Err(Error::Fix(Fix::Conflict { message })) if message.contains("paid twice")),
-        "{refused:?}"
+    assert_matches!(
+        &refused,
+        Err(Error::Fix(Fix::Conflict { message })) if message.contains("paid twice")
     );
 }

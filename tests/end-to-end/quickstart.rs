@@ -2,6 +2,7 @@
 //! binary, and compares the output that the page shows. Only the two ports differ from the page.
 
 use std::{
+    assert_matches,
     collections::BTreeMap,
     io::{BufRead as _, BufReader, Read as _, Write as _},
     net::{SocketAddr, TcpStream},
@@ -41,7 +42,7 @@ pub(super) fn blocks(page: &str, language: &str) -> String {
     let mut joined = String::new();
     for block in page.split("```").skip(1).step_by(2) {
         let (label, lines) = block.split_once('\n').expect("a code block");
-        assert!(matches!(label, "sh" | "text"), "no test checks this block: {block}");
+        assert_matches!(label, "sh" | "text", "no test checks this block: {block}");
         if label == language {
             joined.push_str(lines);
         }

@@ -4,7 +4,7 @@
 pub(crate) mod faulty;
 mod saved;
 
-use std::{fs, time::Duration};
+use std::{assert_matches, fs, time::Duration};
 
 use cli::{fail::Exit, people};
 use quorate_client::{Error, Prepared, Review, State, Stop};
@@ -79,7 +79,7 @@ async fn all_agree(world: &mut TestCluster) {
     released(world, &request).await;
 }
 
-/// A client of 0.1.7 may send no metadata, and may sign version 1.
+/// An earlier release may have stored or saved an approval of version 1.
 async fn an_approval_of_version_1_counts(world: &mut TestCluster) {
     let request = waiting(world, 5_500).await;
     let query = v1::RequestQuery { request_id: request.id().as_bytes().to_vec().into() };
@@ -182,9 +182,9 @@ async fn too_few_agree(world: &mut TestCluster) {
     let review = world.client.review(request.id()).await.expect("a review");
     let vote = approval(world, &review, "alice", review.lines());
     let refusal = world.client.decide(request.id(), &vote).await;
-    assert!(
-        matches!(&refusal, Err(Error::Stop(Stop::Security { culprits, .. })) if culprits == &[3]),
-        "{refusal:?}"
+    assert_matches!(
+        &refusal,
+        Err(Error::Stop(Stop::Security { culprits, .. })) if culprits == &[3]
     );
     let (code, _, shown) = decide(world, "approve", &request, "alice");
     assert_eq!(code, i32::from(Exit::Security.code()), "{shown}");

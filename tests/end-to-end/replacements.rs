@@ -1,6 +1,8 @@
 //! Fee bumps: an approved payment that is stuck is signed again with a higher fee, without new
 //! approvals.
 
+use std::assert_matches;
+
 use cli::people;
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Error, Fix, Order, Prepared, Released, State, error::NOT_PROOF};
@@ -133,17 +135,17 @@ async fn a_fee_bump_needs_no_new_approvals() {
     let other = fixture.ask("eth", "next", transfer(1, TRANSFER_GAS, 1_000)).await;
     let first = fixture.client.list("released", "eth", 1).await.expect("a list");
     let refused = fixture.client.replace(first[0].id, &other, WAIT_TIMEOUT).await;
-    assert!(matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))), "{refused:?}");
+    assert_matches!(refused, Err(Error::Fix(Fix::Conflict { .. })));
     let unsent = fixture.client.status(other.id()).await;
-    assert!(matches!(unsent, Err(Error::Fix(Fix::Unknown { .. }))));
+    assert_matches!(unsent, Err(Error::Fix(Fix::Unknown { .. })));
 
     // A denied fee bump names the version that is signed, in the library and in the CLI.
     let signed = first[0].id.to_string();
     let costly = fixture.ask("eth", "costly", wei(TRANSFER_GAS * 9)).await;
     let denied = fixture.client.replace(first[0].id, &costly, WAIT_TIMEOUT).await;
-    assert!(
-        matches!(&denied, Err(error @ Error::Fix(Fix::Denied { .. })) if error.to_string().contains(&signed)),
-        "{denied:?}"
+    assert_matches!(
+        &denied,
+        Err(error @ Error::Fix(Fix::Denied { .. })) if error.to_string().contains(&signed)
     );
     let file = fixture.cluster.layout().coordinator().with_file_name("costly.intent");
     std::fs::write(file, costly.as_bytes()).expect("a file");

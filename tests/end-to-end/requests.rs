@@ -1,5 +1,7 @@
 //! Idempotency and limits under concurrency, through a running cluster.
 
+use std::assert_matches;
+
 use quorate_client::{Error, Fix, Order, Prepared, State};
 use quorate_founding::sample;
 
@@ -65,7 +67,7 @@ async fn a96_an_idempotency_key_is_bound_to_one_transaction() {
     let other = Order::new(WALLET, world.raw(1001), "payout-1", sample::INITIATOR);
     let other = world.client.prepare(&other, &world.initiator).await.expect("a valid request");
     let refused = world.client.submit(&other).await;
-    assert!(matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))), "{refused:?}");
+    assert_matches!(refused, Err(Error::Fix(Fix::Conflict { .. })));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -76,6 +78,6 @@ async fn explain_reserves_nothing() {
         let status = world.client.explain(&prepared).await.expect("explained");
         assert_ne!(status.state, State::Denied, "{}", status.why());
         let unknown = world.client.status(prepared.id()).await;
-        assert!(matches!(unknown, Err(Error::Fix(Fix::Unknown { .. }))), "{unknown:?}");
+        assert_matches!(unknown, Err(Error::Fix(Fix::Unknown { .. })));
     }
 }

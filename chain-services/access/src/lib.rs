@@ -18,9 +18,6 @@
 //! | balance changes in a block; batched balances and traces | `changes.rs`; `balances.rs` |
 //! | balances at one block | `holdings.rs`, and each family's `holdings.rs` |
 //! | trusted tokens; finding allowances | `tokens.rs`; `evm/allowances.rs` |
-//!
-//! Operators filter logs by target. A module that logs therefore names its `LOG_TARGET`, which
-//! stays the same when the module moves.
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 #![expect(missing_debug_implementations, reason = "handles and keys must not be printed")]

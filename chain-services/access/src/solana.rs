@@ -41,8 +41,6 @@ use crate::{
     tracker::{HeadSource, PolledValue},
 };
 
-const LOG_TARGET: &str = "quorate_relayer::solana";
-
 pub(crate) const FACTORY: DriverFactory = DriverFactory {
     identify: |endpoint, chain| Box::pin(node::identify(endpoint, chain)),
     broadcast: |endpoint, signed| Box::pin(node::broadcast(endpoint, signed)),
@@ -139,7 +137,6 @@ impl Driver for SolanaDriver {
             let mut plan = self.plan_attempts(work).await?;
             if let Err(error) = self.plan_reclaim(work, &mut plan).await {
                 tracing::warn!(
-                    target: LOG_TARGET,
                     wallet = self.account.wallet.id,
                     %error,
                     "failed to reclaim markers"

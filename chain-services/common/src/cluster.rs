@@ -24,8 +24,6 @@ use tokio::sync::Semaphore;
 
 use crate::{metrics::Metrics, settings::Config};
 
-const LOG_TARGET: &str = "quorate_relayer::cluster";
-
 /// The pause after a failed call to the coordinator.
 pub const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const SIGNING_WAIT: Duration = Duration::from_secs(30);
@@ -168,7 +166,6 @@ impl Cluster {
                     if !is_logged {
                         is_logged = true;
                         tracing::warn!(
-                            target: LOG_TARGET,
                             %error,
                             "the active policy is unavailable; waiting"
                         );
@@ -267,7 +264,7 @@ impl Cluster {
         let ignored = answer?.ignored.len();
         self.report_dates.on_accepted(issued_ms);
         if ignored > 0 {
-            tracing::debug!(target: LOG_TARGET, ignored, "the coordinator ignored reports");
+            tracing::debug!(ignored, "the coordinator ignored reports");
         }
         Ok(())
     }

@@ -8,9 +8,6 @@
 //! | requests that a later run must find again | `initiator.rs` |
 //! | serving programs on this machine only | `loopback.rs` |
 //! | start-up, metrics and the errors that stop a service | `service.rs`, `metrics.rs` |
-//!
-//! Operators filter logs by target. A module that logs therefore names its `LOG_TARGET`, which
-//! stays the same when the module moves.
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 #![expect(missing_debug_implementations, reason = "handles and keys must not be printed")]

@@ -27,8 +27,6 @@ use quorate_proto::{
 
 use crate::journal::SignedAttempt;
 
-const LOG_TARGET: &str = "quorate_relayer::feed";
-
 const WAIT_MS: u32 = 3_000;
 /// The shortest time between polls. The relayer's own reports end a wait, so it would spin.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
@@ -143,11 +141,7 @@ fn check_all(transfers: Vec<v1::TransferStatus>, cluster: &Cluster) -> Vec<Trans
 
     let count = listed.saturating_sub(updates.len());
     if count > 0 {
-        tracing::warn!(
-            target: LOG_TARGET,
-            count,
-            "ignored transfers that are malformed or do not match the policy"
-        );
+        tracing::warn!(count, "ignored transfers that are malformed or do not match the policy");
     }
     updates
 }
@@ -209,7 +203,6 @@ impl Feed {
                     if !self.is_failing {
                         self.is_failing = true;
                         tracing::warn!(
-                            target: LOG_TARGET,
                             %error,
                             "failed to poll the coordinator; retrying"
                         );

@@ -17,9 +17,6 @@
 //! | moves to a vault | `sweeper/ceilings.rs` |
 //! | JSON-RPC: access checks; nonces | `rpc_endpoint/http.rs`; `rpc_endpoint/account.rs` |
 //! | JSON-RPC: repeated calls | `rpc_endpoint/calls.rs`, `rpc_endpoint/journal.rs` |
-//!
-//! Operators filter logs by target. A module that logs therefore names its `LOG_TARGET`, which
-//! stays the same when the module moves.
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 

@@ -33,8 +33,6 @@ use crate::{
     relayer::worker::record_of,
 };
 
-const LOG_TARGET: &str = "quorate_relayer::observer";
-
 /// The age at which an unsettled round is checked although the relayer has not reported it unpaid.
 const STALE_MS: u64 = 600_000;
 /// The pauses between the checks of a round.
@@ -143,7 +141,7 @@ async fn run_observer(
 
     let watch = async {
         let cluster = Cluster::open(&config, key, Arc::clone(&metrics)).await?;
-        tracing::info!(target: LOG_TARGET, id = config.id, "observer started");
+        tracing::info!(id = config.id, "observer started");
 
         let mut feed = Feed::new(&config.id, None);
         let mut candidates = BTreeMap::new();
@@ -265,22 +263,10 @@ async fn check_if_due(cluster: &Cluster, chains: &Chains, candidate: &mut Candid
         Ok(Some(block)) if candidate.proven_at.is_none() => {
             candidate.proven_at = Some(block);
             cluster.metrics.count(Event::Observed);
-            tracing::info!(
-                target: LOG_TARGET,
-                transfer,
-                round,
-                block,
-                "observed a round as unpaid"
-            );
+            tracing::info!(transfer, round, block, "observed a round as unpaid");
         }
         Ok(_) => {}
-        Err(error) => tracing::warn!(
-            target: LOG_TARGET,
-            transfer,
-            round,
-            error,
-            "failed to check a round; will retry"
-        ),
+        Err(error) => tracing::warn!(transfer, round, error, "failed to check a round; will retry"),
     }
 }
 

@@ -44,8 +44,6 @@ use crate::{
     journal::Journal,
 };
 
-const LOG_TARGET: &str = "quorate_relayer::relayer";
-
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
 /// The time for which a worker tries to make a quote after the coordinator last listed it.
 const QUOTE_PATIENCE: Duration = Duration::from_secs(30);
@@ -131,12 +129,7 @@ async fn run_relayer(
             inboxes: Mutex::default(),
         });
 
-        tracing::info!(
-            target: LOG_TARGET,
-            id = config.id,
-            instance = relayer.journal.instance(),
-            "relayer started"
-        );
+        tracing::info!(id = config.id, instance = relayer.journal.instance(), "relayer started");
 
         let (want_quote, wanted_quotes) = mpsc::channel(MAX_WANTED);
         // Every step is journalled before it takes effect, so workers can stop anywhere.
@@ -149,10 +142,7 @@ async fn run_relayer(
 
         let flushed = tokio::time::timeout(FLUSH_TIMEOUT, relayer.reports.flush(&relayer.cluster));
         if !matches!(flushed.await, Ok(Ok(()))) {
-            tracing::warn!(
-                target: LOG_TARGET,
-                "reports not delivered; they are sent again after the next start"
-            );
+            tracing::warn!("reports not delivered; they are sent again after the next start");
         }
         Ok(())
     };
@@ -191,7 +181,7 @@ impl Relayer {
             };
 
             if self.is_standby.swap(page.is_standby, Ordering::Relaxed) != page.is_standby {
-                tracing::info!(target: LOG_TARGET, standby = page.is_standby, "role changed");
+                tracing::info!(standby = page.is_standby, "role changed");
             }
 
             // Main addresses always have a worker, which reports their balances.

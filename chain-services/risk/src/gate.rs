@@ -22,8 +22,6 @@ use tokio::net::TcpListener;
 use self::tracker::Tracker;
 use super::settings::RiskRules;
 
-const LOG_TARGET: &str = "quorate_relayer::risk::gate";
-
 /// The maximum size of a question, which holds a transaction of up to 1 MiB in hex.
 const MAX_QUESTION: usize = 4 << 20;
 
@@ -127,7 +125,7 @@ impl Responder {
             Ok(body) => loopback::response(StatusCode::OK, body),
             Err((status, message)) => {
                 let error = printable(&message);
-                tracing::warn!(target: LOG_TARGET, error, "question not answered");
+                tracing::warn!(error, "question not answered");
                 loopback::response(status, json!({ "error": error }).to_string())
             }
         }

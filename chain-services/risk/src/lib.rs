@@ -1,8 +1,5 @@
 //! Anomaly rules: a risk gate that asks for approvals when a payment is unusual for its wallet, and
 //! a replay of the same rules over past requests.
-//!
-//! Operators filter logs by target. A module that logs therefore names its `LOG_TARGET`, which
-//! stays the same when the module moves.
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 

@@ -14,9 +14,6 @@
 //! | checking the nodes' logs; freezing | `watcher/verification.rs`; `watcher/response.rs` |
 //! | revoking allowances | `revocation.rs`, `watcher/allowances.rs` |
 //! | proof of reserves | `reserves.rs` |
-//!
-//! Operators filter logs by target. A module that logs therefore names its `LOG_TARGET`, which
-//! stays the same when the module moves.
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 

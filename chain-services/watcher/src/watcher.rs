@@ -50,8 +50,6 @@ use tokio::{sync::watch, task::JoinSet};
 
 use self::{directory::Directories, metrics::WatcherMetrics};
 
-const LOG_TARGET: &str = "quorate_relayer::watcher";
-
 /// Creates an incident directory. Its arguments are the path, the opener's id and the reason.
 pub type OpenIncident = fn(&Path, &str, String) -> Result<(), String>;
 
@@ -134,7 +132,6 @@ impl Watcher {
                 Err(error) => {
                     if previous_pause.is_none() {
                         tracing::warn!(
-                            target: LOG_TARGET,
                             task = task.name(),
                             %error,
                             "step failed; retrying"
@@ -268,12 +265,7 @@ async fn run_watcher(
             metrics: Arc::clone(&metrics),
             changed: watch::Sender::new(()),
         });
-        tracing::info!(
-            target: LOG_TARGET,
-            id = config.id,
-            freeze = watcher.settings.freeze,
-            "watcher started"
-        );
+        tracing::info!(id = config.id, freeze = watcher.settings.freeze, "watcher started");
 
         let mut tasks = Tasks::new();
         watcher.spawn(&mut tasks, directory::Refresher::new(&chains));

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quorate_node_cli::inbox::deliver;
 use quorate_proto::v1::Records;
-use quorate_signer_node::engine::host::answer::{RecordAnswer, decode_answer, encode_submission};
+use quorate_signer_node::engine::host::answer::{RecordAnswer, decode_answer};
 
 use crate::{
     context::Context,
@@ -27,10 +27,11 @@ pub(crate) async fn deliver_records(
             if !answer.is_empty() && !answer.iter().any(|record| record.outcome.is_failure()) {
                 continue;
             }
-            let delivered = deliver(context.spinner(), config, ending, &encode_submission(page))
-                .await
-                .map(|text| decode_answer(&text))
-                .map_err(Fail::from);
+            let delivered =
+                deliver(context.spinner(), config, ending, &prost::Message::encode_to_vec(page))
+                    .await
+                    .map(|text| decode_answer(&text))
+                    .map_err(Fail::from);
             *answer = delivered.map_err(|fail| match (pages.len(), fail.exit) {
                 (2.., Exit::Unavailable) => fail.hint(
                     "the node may have received only the older records: run the same command again once it answers",

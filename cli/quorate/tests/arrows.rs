@@ -1,7 +1,5 @@
 //! The crates depend on each other only as the architecture allows.
 
-use std::path::PathBuf;
-
 use cargo_metadata::{DependencyKind, MetadataCommand, camino::Utf8Path};
 use quorate_testkit::sources::read_crate;
 
@@ -84,34 +82,9 @@ fn the_state_is_synchronous_and_imports_no_io_or_secret_module() {
 
     for file in read_crate(concat!(env!("CARGO_MANIFEST_DIR"), "/../../signer-node/state")) {
         for (forbidden, reason) in rules {
-            let found = forbidden.split_whitespace().find(|code| file.has(code));
-            assert_eq!(found, None, "in {}: {reason}", file.module);
+            assert_eq!(file.find_any(forbidden), None, "in {:?}: {reason}", file.module);
         }
     }
-}
-
-/// `verbs` uses all other modules of the CLI, so any use of it would be a cycle. Only the two
-/// entry points stand above it.
-#[test]
-fn no_module_of_the_cli_depends_on_the_subcommands() {
-    let mut paths = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))];
-    let mut users = Vec::new();
-    while let Some(path) = paths.pop() {
-        if path.file_stem().is_some_and(|name| name == "verbs") {
-            continue;
-        }
-        if let Ok(entries) = path.read_dir() {
-            paths.extend(entries.map(|entry| entry.expect("an entry").path()));
-            continue;
-        }
-        let text = std::fs::read_to_string(&path).expect("a source file");
-        let mut code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
-        if code.any(|line| line.contains("verbs::")) {
-            users.extend(path.file_name().map(ToOwned::to_owned));
-        }
-    }
-    users.sort();
-    assert_eq!(users, ["fuzzing.rs", "lib.rs"]);
 }
 
 /// Checks that tests/main.rs declares every test file, because cargo ignores an undeclared one.

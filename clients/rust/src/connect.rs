@@ -18,17 +18,13 @@ use std::{
 };
 
 use quorate_io::bounded;
-use quorate_policy::{cluster::ClusterFile, context::SummaryVersion};
-use quorate_proto::{
-    metadata::summary_version,
-    v1::{
-        self, TransferClosing, allowances_client::AllowancesClient, books_client::BooksClient,
-        budgets_client::BudgetsClient, closings_client::ClosingsClient,
-        operator_client::OperatorClient, quorate_client::QuorateClient,
-        quotes_client::QuotesClient, readings_client::ReadingsClient,
-        renewals_client::RenewalsClient, restrictions_client::RestrictionsClient,
-        transfers_client::TransfersClient,
-    },
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::v1::{
+    self, TransferClosing, allowances_client::AllowancesClient, books_client::BooksClient,
+    budgets_client::BudgetsClient, closings_client::ClosingsClient,
+    operator_client::OperatorClient, quorate_client::QuorateClient, quotes_client::QuotesClient,
+    readings_client::ReadingsClient, renewals_client::RenewalsClient,
+    restrictions_client::RestrictionsClient, transfers_client::TransfersClient,
 };
 use quorate_tls::{
     config::Files,
@@ -325,9 +321,7 @@ impl Client {
             return saved.readings(&query);
         }
         let mut service = ReadingsClient::new(self.channel.clone());
-        let mut request = tonic::Request::new(query);
-        summary_version::set(request.metadata_mut(), SummaryVersion::V2);
-        self.with_timeout(service.get_readings(request)).await
+        self.with_timeout(service.get_readings(query)).await
     }
 
     async fn with_timeout<T>(
@@ -439,7 +433,7 @@ fn dial_error(options: &Options, address: &str, error: &DialError) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use std::{io::ErrorKind, net::TcpListener};
+    use std::{assert_matches, io::ErrorKind, net::TcpListener};
 
     use super::*;
 
@@ -451,12 +445,12 @@ mod tests {
             dial_error(&options, "127.0.0.1:1", &DialError::Refused { addr, why })
         };
         let broken = refused(HandshakeRefusal::Io(ErrorKind::UnexpectedEof));
-        assert!(matches!(broken, Error::Retry(_)), "{broken:?}");
+        assert_matches!(broken, Error::Retry(_));
         let rejected = refused(HandshakeRefusal::Certificate("expired".to_owned()));
-        assert!(matches!(rejected, Error::Fix(Fix::NotAuthorised { .. })));
+        assert_matches!(rejected, Error::Fix(Fix::NotAuthorised { .. }));
         let none = DialError::Transport("no coordinator answers".to_owned());
         let lost = dial_error(&options, "127.0.0.1:1,127.0.0.1:2", &none);
-        assert!(matches!(lost, Error::Retry(Retry::Unreachable { .. })));
+        assert_matches!(lost, Error::Retry(Retry::Unreachable { .. }));
     }
 
     #[tokio::test]

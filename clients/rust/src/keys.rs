@@ -208,6 +208,8 @@ fn malformed(message: &dyn fmt::Display) -> Error {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use quorate_core::testing::{Committee, Simulator};
     use quorate_proto::keys::Purpose;
 
@@ -382,7 +384,7 @@ mod tests {
         let chains: Vec<&str> = child.addresses().iter().map(|(chain, _)| *chain).collect();
         assert_eq!(chains, ["solana:mainnet"]);
         for chain in ["ethereum:1", "bitcoin:mainnet", "solana:moonnet"] {
-            assert!(matches!(child.address(chain), Err(Error::Fix(Fix::Malformed { .. }))));
+            assert_matches!(child.address(chain), Err(Error::Fix(Fix::Malformed { .. })));
         }
     }
 

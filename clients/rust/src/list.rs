@@ -71,6 +71,8 @@ fn page_of(query: &Query, requests: Vec<Status>, next: Vec<u8>) -> Result<Page, 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn at(created_ms: u64) -> Status {
@@ -91,9 +93,9 @@ mod tests {
         assert_eq!((page.requests.len(), page.next), (2, next.clone()));
         for outside in [4, 9] {
             let refused = page_of(&query, vec![at(outside)], Vec::new());
-            assert!(matches!(refused, Err(Error::Stop(_))), "{refused:?}");
+            assert_matches!(refused, Err(Error::Stop(_)));
         }
-        assert!(matches!(page_of(&query, Vec::new(), next), Err(Error::Stop(_))));
+        assert_matches!(page_of(&query, Vec::new(), next), Err(Error::Stop(_)));
         assert!(page_of(&Query::default(), vec![at(0)], Vec::new()).is_ok());
     }
 }

@@ -165,6 +165,8 @@ pub(crate) fn malformed(error: impl fmt::Display) -> Error {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use quorate_proto::keys::DerivationPath;
 
     use super::*;
@@ -214,6 +216,6 @@ mod tests {
         let key = SigningKey::from_bytes(&[3; 32]);
         let order = Order::new("hot", vec![], "payout-7", "svc");
         let refused = order.sign("c-01", &wallet(), &key, 1_000);
-        assert!(matches!(refused, Err(Error::Fix(Fix::Malformed { .. }))));
+        assert_matches!(refused, Err(Error::Fix(Fix::Malformed { .. })));
     }
 }

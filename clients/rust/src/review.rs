@@ -236,18 +236,11 @@ impl Client {
                 &one.signature,
             )
         });
-        let mut verified: Vec<SignedNodeSummary> = verified.collect();
+        let verified: Vec<SignedNodeSummary> = verified
+            .filter(|signed| version_of(signed.reading().lines()) == SummaryVersion::V2)
+            .collect();
 
-        // A coordinator of 0.1.7 asks for version 1 until every node has connected to it. That changes
-        // only the comparison: it and its nodes count approvals of version 2 regardless. One summary of
-        // version 2 decides, so that no node voids the others' summaries by answering in version 1.
-        let version = |signed: &SignedNodeSummary| version_of(signed.reading().lines());
-        let has_only_version_1 =
-            !verified.is_empty() && verified.iter().all(|it| version(it) == SummaryVersion::V1);
-        let compared = if has_only_version_1 { SummaryVersion::V1 } else { SummaryVersion::V2 };
-
-        let lines = review.summaries.get(compared).lines.clone();
-        verified.retain(|signed| version(signed) == version_of(&lines));
+        let lines = review.rendered().clone();
         review.readings = Some(SummaryComparison::compare(
             &review.cluster,
             PolicyHash::from_bytes(review.policy),

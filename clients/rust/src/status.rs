@@ -481,6 +481,8 @@ fn signatures<B: AsRef<[u8]>>(only: &[u8], all: &[B]) -> Vec<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -510,9 +512,9 @@ mod tests {
     fn status_without_state_or_with_short_id_is_rejected() {
         let wire =
             v1::RequestStatus { request_id: vec![1; 32].into(), ..v1::RequestStatus::default() };
-        assert!(matches!(Status::try_from(wire.clone()), Err(Error::Stop(_))));
+        assert_matches!(Status::try_from(wire.clone()), Err(Error::Stop(_)));
         let mut short = v1::RequestStatus { request_id: vec![1; 31].into(), ..wire };
         short.set_state(v1::RequestState::Announced);
-        assert!(matches!(Status::try_from(short), Err(Error::Stop(_))));
+        assert_matches!(Status::try_from(short), Err(Error::Stop(_)));
     }
 }

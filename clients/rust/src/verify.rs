@@ -144,6 +144,8 @@ pub(crate) fn own_intent(id: RequestId, status: &Status) -> Result<SignedIntent,
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use ed25519_dalek::{Signer as _, SigningKey};
     use quorate_policy::{
         chain::Address,
@@ -218,7 +220,7 @@ mod tests {
         world.answer.signed_tx.clear();
         let withheld = v1::Reason { code: "signatures_withheld".to_owned(), ..Default::default() };
         world.answer.reasons.push(withheld);
-        assert!(matches!(check(&world), Err(Error::Fix(Fix::NotAuthorised { .. }))));
+        assert_matches!(check(&world), Err(Error::Fix(Fix::NotAuthorised { .. })));
     }
 
     #[test]

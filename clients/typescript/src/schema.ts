@@ -1407,7 +1407,7 @@ export interface components {
             to_sign: string[];
             /**
              * Format: int32
-             * @description The summary version: 2. A coordinator of 0.1.7 may also answer with 1.
+             * @description The summary version: 2.
              */
             version?: number;
         };

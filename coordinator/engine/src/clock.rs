@@ -17,7 +17,6 @@ use quorate_clock::{
     Clock, ClockCheckpoint, ClockFault, ClockLimits, ClockSample, RoundedDuration, Wait, Witnesses,
     check_namespace,
 };
-use quorate_coordinator_store::log;
 use quorate_file_guard::disk::{with_suffix, write_and_rename};
 use quorate_policy::{evaluate::MAX_SKEW_MS, time::format_utc};
 use quorate_proto::v1::{ClockState, Failure, FailureCode};
@@ -57,13 +56,13 @@ impl Guard {
         match self.clock.now_among(reading, others_ms) {
             Ok(now) => {
                 if was_waiting {
-                    log::warn!("the clock is trusted again");
+                    tracing::warn!("the clock is trusted again");
                 }
                 now.wall_ms
             }
             Err(fault) => {
                 if !was_waiting {
-                    log::error!(%fault, "clock alarm: no request is accepted and nothing is signed");
+                    tracing::error!(%fault, "clock alarm: no request is accepted and nothing is signed");
                 }
                 self.clock.estimate(&reading)
             }
@@ -92,7 +91,7 @@ pub fn begin(store: &Path, confirmations: u16) -> Result<(), ClockFault> {
     let reading = ClockSample::take(ClockSample::kernel_boot())?;
     let path = checkpoint_path(store);
     let stored = read(&path).unwrap_or_else(|error| {
-        log::warn!(file = %path.display(), %error, "clock checkpoint unreadable; resetting it");
+        tracing::warn!(file = %path.display(), %error, "clock checkpoint unreadable; resetting it");
         None
     });
     *GUARD.lock() = Some(Guard::new(stored, reading, confirmations));
@@ -201,7 +200,7 @@ pub fn save_periodically(store: PathBuf, stopping: CancellationToken) -> BoxFutu
                 write(&path, &checkpoint.map_err(io::Error::other)?)
             });
             if let Ok(Err(error)) = written.await {
-                log::warn!(%error, "failed to save the clock checkpoint");
+                tracing::warn!(%error, "failed to save the clock checkpoint");
             }
 
             if is_last {

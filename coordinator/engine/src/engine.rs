@@ -1,7 +1,7 @@
 //! The coordinator's six components, and their construction.
 //!
 //! Each component uses only the store, the node links, the signing protocols and the components
-//! listed below it. `coordinator/tests/layering.rs` enforces this.
+//! listed below it.
 //!
 //! | component | responsibility |
 //! |---|---|

@@ -6,10 +6,7 @@ use std::{
 };
 
 use parking_lot::RwLock;
-use quorate_coordinator_store::{
-    log,
-    store::{KeyRow, KeyStage, SharingRow, StoreError},
-};
+use quorate_coordinator_store::store::{KeyRow, KeyStage, SharingRow, StoreError};
 use quorate_core::{
     id::{Attempt, Epoch, KeyId, NodeId, Purpose},
     keys::PublicKeyPackage,
@@ -170,7 +167,7 @@ impl Keys {
         match key.update(row.at_ms, |lineage| lineage.replay(certificate, &OUTSIDER)) {
             Ok((key, _)) => self.insert(Arc::new(key)),
             Err(refusal) => {
-                log::warn!(key = %key.row.name, epoch = row.epoch, attempt = row.attempt, %refusal, "stored reshare certificate skipped");
+                tracing::warn!(key = %key.row.name, epoch = row.epoch, attempt = row.attempt, %refusal, "stored reshare certificate skipped");
             }
         }
         Ok(())

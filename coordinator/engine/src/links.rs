@@ -10,7 +10,6 @@ use std::{
 };
 
 use parking_lot::RwLock;
-use quorate_coordinator_store::log;
 use quorate_core::{
     id::{NodeId, PartyIndex},
     keys::PublicKeyPackage,
@@ -192,7 +191,7 @@ impl Links {
     fn register(&self, link: &Arc<Link>) {
         let old = self.live.write().insert(link.index(), Arc::clone(link));
         if let Some(old) = old {
-            log::info!(node = old.index(), "a newer link replaces this one");
+            tracing::info!(node = old.index(), "a newer link replaces this one");
             old.close();
         }
     }

@@ -30,9 +30,6 @@ use crate::Config;
 /// Time allowed for closing connections and ending background tasks after the drain.
 const CLOSING: Duration = Duration::from_secs(5);
 
-/// The log target of this module's released lines.
-const LOG: &str = "coordinator::server";
-
 /// A running coordinator.
 pub(super) struct Service {
     supervisor: Arc<Supervisor>,
@@ -95,7 +92,7 @@ impl Service {
             grpc::start(config, &engine, api, link_service, unread, incoming, stopping.clone())
                 .await?;
 
-        tracing::info!(target: LOG, address = %grpc_port.address, "coordinator ready");
+        tracing::info!(address = %grpc_port.address, "coordinator ready");
         notify_systemd(&supervisor);
         Ok(Self { supervisor, links, monitor, grpc, tasks, stopping, _stop_on_drop: stop_on_drop })
     }
@@ -107,14 +104,10 @@ impl Service {
 
     /// Refuses new requests, and waits at most `limit` for the signatures in progress.
     pub(super) async fn drain(&mut self, limit: Duration) {
-        tracing::info!(
-            target: LOG,
-            "shutting down: refusing new requests and finishing signatures in progress"
-        );
+        tracing::info!("shutting down: refusing new requests and finishing signatures in progress");
         self.grpc.health.shut_down().await;
         if tokio::time::timeout(limit, self.supervisor.drain()).await.is_err() {
             tracing::warn!(
-                target: LOG,
                 "some signatures did not finish in time; they resume after the next start"
             );
         }
@@ -133,7 +126,7 @@ impl Service {
             let _closed = self.monitor.close(peer.pin);
         }
         if tokio::time::timeout(CLOSING, self.tasks.finish()).await.is_err() {
-            tracing::warn!(target: LOG, "background work did not end in time");
+            tracing::warn!("background work did not end in time");
         }
         self.supervisor.close().await;
 

@@ -5,7 +5,7 @@ use quorate_proto::{
     v1::{Failure, FailureCode},
 };
 
-use crate::{log, store::StoreError};
+use crate::store::StoreError;
 
 /// Converts a store error to a failure for the caller.
 fn store_failure(error: &StoreError) -> Failure {
@@ -52,7 +52,7 @@ pub fn unknown() -> Failure {
 #[must_use]
 pub fn from_store(error: StoreError) -> Failure {
     if matches!(error, StoreError::Unavailable(_) | StoreError::Damaged(_)) {
-        log::error!(target: "coordinator::error", %error, "store operation failed");
+        tracing::error!(%error, "store operation failed");
     }
     store_failure(&error)
 }

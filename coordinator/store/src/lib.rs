@@ -1,7 +1,6 @@
 //! The coordinator's durable state, on SQLite or PostgreSQL.
 //!
-//! This crate has no stable API of its own. `quorate-coordinator` re-exports [`state`] and
-//! [`store`], so their documented items are released and must not change.
+//! This crate is a part of the coordinator. Any item may change in any release.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -37,8 +36,6 @@
 pub mod failure;
 #[doc(hidden)]
 pub mod ids;
-#[doc(hidden)]
-pub mod log;
 pub mod state;
 pub mod store;
 #[doc(hidden)]

@@ -1,5 +1,6 @@
 //! Closing transfers with real nodes, while nodes are down and after restores of the coordinator.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use ed25519_dalek::Signer as _;
@@ -110,7 +111,7 @@ impl Payouts {
         let (channel, end) = (self.channel().await, tokio::time::Instant::now() + WAIT_TIMEOUT);
         loop {
             let status = self.find(query(transfer)).await;
-            assert!(matches!(status, Ok(_) | Err(FailureCode::Unavailable)), "{status:?}");
+            assert_matches!(status, Ok(_) | Err(FailureCode::Unavailable));
             if let Some(status) = status.clone().ok().filter(&is_awaited) {
                 let closing = ClosingsClient::new(channel).get_closing(query(transfer)).await;
                 return (status, closing.expect("answers").into_inner());

@@ -1,5 +1,7 @@
 //! Limits on the resources that one caller can use.
 
+use std::assert_matches;
+
 use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
 use quorate_testkit::wait::Deadline;
 use tonic::{
@@ -41,7 +43,7 @@ async fn a75_a_huge_message_is_refused_and_the_next_call_is_answered() {
     let mut client = cluster.client(&running).await;
     let huge = v1::SubmitRequest { signed_intent: vec![0; 8 << 20].into() };
     let status = client.submit(huge).await.expect_err("too large");
-    assert!(matches!(status.code(), Code::OutOfRange | Code::ResourceExhausted), "{status:?}");
+    assert_matches!(status.code(), Code::OutOfRange | Code::ResourceExhausted, "{status:?}");
     let large = v1::SubmitRequest { signed_intent: vec![0; 200 << 10].into() };
     let status = client.submit(large).await.expect_err("no intent is so large");
     assert_eq!(Failure::from(&status).code(), FailureCode::Malformed);

@@ -1,16 +1,11 @@
 //! Nodes of other builds: the highest common version is used, and no node is blamed for a version
 //! that this build does not know.
 
-use quorate_cluster_testkit::people::{common, signed_policy};
 use quorate_proto::{
-    v1::{
-        self, Failure, FailureCode, NodeFrame, RequestState, node_frame,
-        operator_client::OperatorClient,
-    },
+    v1::{self, Failure, FailureCode, NodeFrame, RequestState, node_frame},
     versions::Versions,
 };
 use quorate_testkit::wait::Deadline;
-use quorate_tls::identity::Role;
 
 use super::{
     cluster::{Cluster, Running, start, submission},
@@ -40,8 +35,8 @@ async fn connected(cluster: &Cluster, running: &Running, expected: bool) -> v1::
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_link_uses_the_highest_common_version() {
     let (cluster, running) = start(QUICK);
-    // The node's versions, and the version chosen. A node of 0.1.7 announces the first range.
-    for (said, chosen) in [((1, 15), 15), ((15, VERSION), VERSION), ((15, VERSION + 1), VERSION)] {
+    // The node's versions, and the version chosen. A node of 0.2.0 announces the first range.
+    for (said, chosen) in [((15, 17), 17), ((17, VERSION), VERSION), ((17, VERSION + 1), VERSION)] {
         let hello = hello_with(&cluster, said);
         let (challenge, out, mut stream) =
             greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
@@ -57,29 +52,6 @@ async fn a_link_uses_the_highest_common_version() {
         out.send(NodeFrame { version: chosen + 1, ..status }).await.expect("open");
         connected(&cluster, &running, false).await;
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn schema_4_is_refused_while_a_node_of_an_earlier_release_is_connected() {
-    let (cluster, running) = start("");
-    let mut operator = OperatorClient::new(cluster.channel(Role::Operator, &running).await);
-    let install = signed_policy(&cluster.policy(), "main", 1, [common("erin")]);
-
-    // The ranges of 0.1.7 and 0.2.0.
-    for versions in [(1, 15), (15, 16)] {
-        let hello = hello_with(&cluster, versions);
-        let link = greet_with(&cluster, &running, &cluster.identities[0], hello).await;
-        connected(&cluster, &running, true).await;
-
-        let failure =
-            Failure::from(&operator.install_policy(install.clone()).await.expect_err("refused"));
-        assert_eq!(failure.code(), FailureCode::Version);
-        assert_eq!(failure.message, "the build of node 1 cannot read policy schema 4");
-
-        drop(link);
-        connected(&cluster, &running, false).await;
-    }
-    operator.install_policy(install).await.expect("installed");
 }
 
 fn hello_with(cluster: &Cluster, (lowest_version, highest_version): (u32, u32)) -> v1::Hello {
@@ -109,9 +81,9 @@ async fn assert_refused((lowest, highest): (u32, u32), hint: &str) {
     assert_eq!((node.lowest_version, node.highest_version), (lowest, highest));
     assert_eq!(node.behind, [message.as_str(), hint]);
 
-    let _link = handshake((1, 15)).await.expect("greets");
+    let _link = handshake((15, 17)).await.expect("greets");
     let node = connected(&cluster, &running, true).await;
-    assert_eq!((node.highest_version, node.behind), (15, Vec::new()));
+    assert_eq!((node.highest_version, node.behind), (17, Vec::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -120,9 +92,9 @@ async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_below_version_15_is_refused_with_both_upgrade_paths() {
-    let hint = "upgrade node 1; a cluster older than 0.1.7 upgrades through 0.1.7, or with all hosts stopped";
-    assert_refused((1, 14), hint).await;
+async fn a_node_of_0_1_7_is_refused_with_both_upgrade_paths() {
+    let hint = "upgrade node 1; a cluster older than 0.2.0 upgrades through 0.2.0, or with all hosts stopped";
+    assert_refused((1, 15), hint).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,6 +4,7 @@
 mod equivalence;
 
 use parking_lot::Mutex;
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -92,7 +93,7 @@ async fn sum(store: &Arc<Store>, own: RequestId) -> (Option<u64>, u64, Option<[u
 async fn submit(store: &Arc<Store>, number: u32, judge: Judge, reach: Reach) {
     let decided = store.submit(new(number), judge, reach, NOW).await;
     let decided = decided.expect("stored");
-    assert!(matches!(decided.record.state, State::Reserved | State::Signing));
+    assert_matches!(decided.record.state, State::Reserved | State::Signing);
     assert!(decided.plan.is_some());
 }
 
@@ -160,7 +161,7 @@ pub(crate) async fn a_new_split_moves_the_reservations(backend: &impl Backend) {
     anew(&[(1, 4), (2, 2)]).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 4, 3, 3]);
     let refused = store.divide(id(0), wait(), NOW).await.expect("read");
-    assert!(matches!(refused.judgement.decision, Decision::Wait(..)));
+    assert_matches!(refused.judgement.decision, Decision::Wait(..));
     assert_eq!(refused.plan, Plan::default());
     store.advance(id(0), release(NOW)).await.expect("stored");
     let late = store.divide(id(0), wait(), NOW).await.map(|_| ());

@@ -1,6 +1,6 @@
 //! Tests of the SQLite file: space reuse, copies, and files written by other builds.
 
-use std::{path::Path, process::Command};
+use std::{assert_matches, path::Path, process::Command};
 
 use coordinator::{
     state::State,
@@ -89,7 +89,7 @@ async fn a_store_in_use_can_be_copied() {
     assert_eq!(copy.events(0, 100).await.expect("valid hash chain").len(), 15);
     for (from, to) in [(backend.path(), to), ("none.db".into(), "new.db".into())] {
         let refused = Store::copy_sqlite(&from, &to).expect_err("no copy");
-        assert!(matches!(refused, StoreError::Unavailable(_)), "{refused}");
+        assert_matches!(refused, StoreError::Unavailable(_));
     }
     assert!(!Path::new("none.db").exists());
 }
@@ -104,7 +104,7 @@ fn a_store_of_a_newer_build_is_refused_with_its_layout() {
     drop(database);
     until_released(&backend.path());
     let refused = Store::open_sqlite(&backend.path()).expect_err("newer");
-    assert!(matches!(refused, StoreError::Newer { found: 1_000, .. }), "{refused}");
+    assert_matches!(refused, StoreError::Newer { found: 1_000, .. });
 }
 
 #[tokio::test]

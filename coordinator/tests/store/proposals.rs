@@ -1,5 +1,7 @@
 //! Tests of proposals and statements that await their quorum.
 
+use std::assert_matches;
+
 use coordinator::store::{
     StoreError,
     proposals::{Consent, Ending, KEPT_MS, PER_AUTHOR, Proposal, Step},
@@ -32,7 +34,7 @@ pub(super) async fn proposals_are_bounded_and_expire(backend: &dyn Backend) {
     for one in all.iter().chain(all.first()) {
         propose(one.clone()).await.expect("kept");
     }
-    assert!(matches!(propose(proposal(99, 1, "ann")).await, Err(StoreError::Full { .. })));
+    assert_matches!(propose(proposal(99, 1, "ann")).await, Err(StoreError::Full { .. }));
     for byte in [1, 2] {
         store.gather_consent(Step::Consent(consent(byte)), 0).await.expect("kept");
     }

@@ -1,6 +1,7 @@
 //! Tests of requests: idempotency keys, conflict keys and state transitions.
 
 use parking_lot::Mutex;
+use std::assert_matches;
 use std::sync::Arc;
 
 use coordinator::state::{Event, State};
@@ -84,7 +85,7 @@ pub(super) async fn a_refused_step_leaves_nothing_behind(backend: &impl Backend)
     store.submit(new(0), approve(5), Reach::Sign, 100).await.expect("stored");
     // The judge does not look for the conflict, so the ledger itself must refuse the second debit.
     let refused = store.submit(twin, approve(5), Reach::Sign, 100).await;
-    assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
+    assert_matches!(refused, Err(StoreError::Unavailable(_)));
     assert_eq!(store.request(id(1)).await, Err(StoreError::NotFound));
     let about: Vec<_> = store
         .events(0, 100)
@@ -145,7 +146,7 @@ pub(super) async fn a96_a_conflict_key_is_held_until_its_request_expires(backend
         assert_eq!(decided.record.state, state, "{number}");
     }
     let own = store.weigh(id(2), judge(&seen), end).await.expect("weighed");
-    assert!(matches!(own.decision, Decision::Approve(..)));
+    assert_matches!(own.decision, Decision::Approve(..));
     let expected = [None, Some(*id(0).as_bytes()), None, None];
     assert_eq!(*seen.lock(), expected);
     drop(store);
@@ -191,7 +192,7 @@ pub(super) async fn live_requests_are_bounded(backend: &impl Backend) {
     store.submit(bounded(0), wait(), Reach::Sign, 1).await.expect("stored");
     store.submit(bounded(1), wait(), Reach::Sign, 1).await.expect("stored");
     let refused = store.submit(bounded(2), wait(), Reach::Sign, 1).await.map(|_| ());
-    assert!(matches!(refused, Err(StoreError::Full { bound: 2, .. })), "{refused:?}");
+    assert_matches!(refused, Err(StoreError::Full { bound: 2, .. }));
     assert!(
         store.submit(bounded(1), wait(), Reach::Sign, 1).await.is_ok(),
         "resubmitting a stored request succeeds"

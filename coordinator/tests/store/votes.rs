@@ -1,5 +1,6 @@
 //! Tests of the limits on stored votes.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use coordinator::store::{Decision, Judge, NewApproval, Reach, StoreError};
@@ -30,7 +31,7 @@ pub(super) async fn one_approver_cannot_crowd_out_a_rejection(backend: &dyn Back
     };
     for nonce in 0..64 {
         let added = vote("mallory", "approve", nonce).await;
-        assert!(matches!(added, Ok(_) | Err(StoreError::Full { .. })));
+        assert_matches!(added, Ok(_) | Err(StoreError::Full { .. }));
     }
     assert!(vote("alice", "reject", 64).await.expect("stored").changed);
 }

@@ -26,7 +26,6 @@
 use std::sync::Arc;
 
 use axum::{Router, routing::get};
-use quorate_coordinator_store::log;
 use quorate_proto::v1::FailureCode;
 
 use self::visit::{call, governing_call, governing_page, open_call, open_page, page};
@@ -170,7 +169,7 @@ pub(crate) fn is_sign_in_path(path: &str) -> bool {
 }
 
 fn internal(error: impl std::fmt::Display) -> Problem {
-    log::error!(%error, "console request failed");
+    tracing::error!(%error, "console request failed");
     refuse(FailureCode::Internal, "the console request failed", "see the coordinator's log")
 }
 

@@ -26,7 +26,7 @@ use crate::node::Node;
 use crate::router::{Buffered, MailboxReceiver};
 use crate::transport::Route;
 use crate::turn::Turn;
-use crate::{Action, Error, ErrorKind, Members, Request, blocking, lock};
+use crate::{Error, ErrorKind, Members, Request, blocking, lock};
 
 /// The furthest point that a proposer has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,18 +99,7 @@ impl Attempt {
         peers: Vec<u16>,
         proposals: Vec<Proposal>,
     ) -> Result<Self, Error> {
-        // An outdated member would end its connection at the first message that it does not know.
-        let is_import =
-            |proposal: &Proposal| matches!(proposal.request.action(), Action::Import(_));
-        let is_new = proposals.len() > 1 || proposals.iter().any(is_import);
-        let mut router = lock(&node.router);
-        if is_new && let Some(peer) = peers.iter().find(|peer| router.is_outdated(**peer)) {
-            return Err(ErrorKind::Failed.with(format!(
-                "member {peer} runs version 0.1.7; upgrade it, and repeat the call"
-            )));
-        }
-
-        let mailbox = router.open(id, &peers, proposals.len())?;
+        let mailbox = lock(&node.router).open(id, &peers, proposals.len())?;
         Ok(Self {
             node: Arc::clone(node),
             id,

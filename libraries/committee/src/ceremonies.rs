@@ -38,8 +38,8 @@ pub(crate) async fn run(node: &Arc<Node>, requests: Vec<Request>) -> Vec<Failure
         let mut obstacle = None;
         for (proposal, error) in outcome.failures {
             let kind = error.kind();
-            // A smaller batch may end in time, or suit a member that has connected meanwhile.
-            if !is_alone && (kind == ErrorKind::TimedOut || node.has_outdated_peer()) {
+            // A smaller batch may end in time.
+            if !is_alone && kind == ErrorKind::TimedOut {
                 capacity = work / 4;
                 if !was_refreshed(node, &proposal) {
                     waiting.push_front(proposal.request);
@@ -77,10 +77,9 @@ fn was_refreshed(node: &Node, proposal: &Proposal) -> bool {
 
 /// Takes at least one request, and returns the requests with their work.
 fn take_batch(node: &Node, waiting: &mut VecDeque<Request>, capacity: u64) -> (Vec<Request>, u64) {
-    let max_keys = if node.has_outdated_peer() { 1 } else { MAX_CEREMONIES };
     let mut batch = Vec::new();
     let mut work: u64 = 0;
-    while batch.len() < max_keys
+    while batch.len() < MAX_CEREMONIES
         && let Some(next) = waiting.front()
     {
         let total = work.saturating_add(work_of(node, next));

@@ -92,7 +92,7 @@ impl Error {
 
     pub(crate) fn unavailable(member: u16) -> Self {
         ErrorKind::Unavailable.with(format!(
-            "member {member} is not connected; check that it runs version 0.1.7 or later, and \
+            "member {member} is not connected; check that it runs version 0.2.0 or later, and \
              compare the members files"
         ))
     }

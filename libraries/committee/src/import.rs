@@ -12,7 +12,6 @@ use quorate_core::secret::SecretBytes;
 
 use crate::backup::with_checksum;
 use crate::limits::THRESHOLD;
-use crate::node::Node;
 use crate::store::HostStore;
 use crate::{Error, Members, PublicKeyPackage, Purpose, lock};
 
@@ -266,12 +265,8 @@ pub(crate) struct OriginCheck {
 }
 
 impl OriginCheck {
-    pub(crate) fn new(node: &Node, store: &HostStore, name: &str, key_id: KeyId) -> Self {
-        // Version 0.1.7 states nothing, and is given no imported key.
-        let mut outdated = node.peers();
-        outdated.retain(|peer| lock(&node.router).is_outdated(*peer));
-        let claims = outdated.into_iter().map(|peer| (peer, false)).collect();
-        Self { store: store.clone(), name: name.to_owned(), key_id, claims }
+    pub(crate) fn new(store: &HostStore, name: &str, key_id: KeyId) -> Self {
+        Self { store: store.clone(), name: name.to_owned(), key_id, claims: BTreeMap::new() }
     }
 
     /// Sees a frame before the core does. The key is stored only after frames of both dealers, and

@@ -25,8 +25,6 @@ pub(crate) const MIN_CHARGE: usize = 4096;
 pub(crate) const MAX_CALLBACKS: usize = 64;
 /// Channels that a host keeps open to one peer, for all keys together.
 pub(crate) const CHANNEL_SLOTS: u16 = 4096;
-/// The same for a peer of version 0.1.7.
-pub(crate) const PREVIOUS_CHANNEL_SLOTS: u16 = 16;
 /// Rounds of one key that a host runs with one peer. With two, one end computes while the other does.
 pub(crate) const MAX_ROUNDS: usize = 2;
 /// The load at which a host starts no further round with a peer. It is that of two full ECDSA

@@ -1,6 +1,4 @@
 //! The messages between hosts: `u16 proposer | nonce 16 | u8 type | body`.
-//!
-//! Version 0.1.7 knows the types up to 11, and no import.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +7,12 @@ use quorate_core::id::{Epoch, KeyId};
 use quorate_core::party::MAX_FRAME;
 use quorate_core::party::channel::{self, Frames, MAX_BATCH};
 
-use crate::limits::{CHANNEL_SLOTS, MAX_CEREMONIES, MAX_PREIMAGE, PREVIOUS_CHANNEL_SLOTS};
+use crate::limits::{CHANNEL_SLOTS, MAX_CEREMONIES, MAX_PREIMAGE};
 use crate::request::MAX_KEY_NAME;
 use crate::{Action, Batch, Error, ErrorKind, ExistingPublicKey, Item, Purpose, Request};
+
+/// The channel slots below this number have a message type of their own, with a shorter encoding.
+const SHORT_SLOTS: u16 = 16;
 
 /// The longest message has the frames of a full ECDSA round.
 pub(crate) const MAX_MESSAGE: usize = channel::MAX_MESSAGE + 4096;
@@ -177,7 +178,7 @@ impl Message {
             Body::Frame(frame) => out.u8(7).var(frame),
             Body::Cancel { code, reason } => out.u8(8).u8(*code).var(reason.as_bytes()),
             Body::Approve(proposal) => proposal.write(out.u8(9)),
-            Body::Channel(request) if request.slot < PREVIOUS_CHANNEL_SLOTS => {
+            Body::Channel(request) if request.slot < SHORT_SLOTS => {
                 let [_, slot] = request.slot.to_be_bytes();
                 request.write(out.u8(10).u8(slot))
             }
@@ -211,14 +212,12 @@ impl Message {
             },
             9 => Body::Approve(Box::new(Proposal::read(&mut reader, id.proposer)?)),
             10 => match reader.u8("slot")?.into() {
-                slot @ ..PREVIOUS_CHANNEL_SLOTS => ChannelRequest::read(&mut reader, slot)?,
+                slot @ ..SHORT_SLOTS => ChannelRequest::read(&mut reader, slot)?,
                 _ => return Err(unknown("slot")),
             },
             11 => Body::Reply(read_frames(&mut reader)?),
             12 => match reader.u16("slot")? {
-                slot @ PREVIOUS_CHANNEL_SLOTS..CHANNEL_SLOTS => {
-                    ChannelRequest::read(&mut reader, slot)?
-                }
+                slot @ SHORT_SLOTS..CHANNEL_SLOTS => ChannelRequest::read(&mut reader, slot)?,
                 _ => return Err(unknown("slot")),
             },
             13 => Body::ProposeAll(read_ceremonies(&mut reader, id.proposer)?),

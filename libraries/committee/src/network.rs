@@ -23,7 +23,7 @@ use crate::message::{MAX_MESSAGE, Message};
 use crate::node::Node;
 use crate::pair_link::PairLink;
 use crate::router::{Budget, Buffered};
-use crate::tls::{self, Peer, Stream, TlsIdentity};
+use crate::tls::{self, Stream, TlsIdentity};
 
 /// Queued messages are written together up to this size, so that they share TLS records and packets.
 const WRITE_BYTES: usize = 64 << 10;
@@ -107,10 +107,10 @@ async fn dial(node: Arc<Node>, peer: u16, identity: Arc<TlsIdentity>) {
             continue;
         };
         let connecting = async {
-            let (protocol, mut stream) = tls::connect(identity.client(&member)?, address).await?;
+            let mut stream = tls::connect(identity.client(&member)?, address).await?;
             // In TLS 1.3, only the first data shows that the server has accepted the client's key.
             match stream.read_u32().await? {
-                0 => Ok((Peer { member, protocol }, stream)),
+                0 => Ok((member, stream)),
                 _ => Err(io::Error::other("the first message is not a heartbeat")),
             }
         };
@@ -137,7 +137,7 @@ async fn dial(node: Arc<Node>, peer: u16, identity: Arc<TlsIdentity>) {
 /// Carries messages over an authenticated stream until it fails or is replaced.
 pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
     node: Arc<Node>,
-    authenticated: Peer,
+    authenticated: Member,
     stream: S,
 ) {
     let serial = lock(&node.router).next_serial();
@@ -146,7 +146,7 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
     let link = {
         let mut router = lock(&node.router);
         // The members may have changed during the handshake.
-        if node.members().reachable(peer).is_none_or(|(member, _)| member != authenticated.member) {
+        if node.members().reachable(peer).is_none_or(|(member, _)| member != authenticated) {
             return;
         }
         router.connect(Arc::clone(&pair_link))

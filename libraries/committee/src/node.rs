@@ -88,11 +88,6 @@ impl Node {
         Ok(())
     }
 
-    /// Returns whether a connected peer runs version 0.1.7.
-    pub(crate) fn has_outdated_peer(&self) -> bool {
-        self.peers().into_iter().any(|peer| lock(&self.router).is_outdated(peer))
-    }
-
     pub(crate) fn callback_permits(&self, peer: u16) -> Result<&Semaphore, Error> {
         self.callback_permits.get(&peer).ok_or_else(|| Error::unavailable(peer))
     }
@@ -143,12 +138,6 @@ impl Node {
                 Err(ErrorKind::MembersMismatch.with(format!(
                     "the members file changes several members of key {name}; replace one at a \
                      time, and keep the indices"
-                )))
-            }
-            // That version would not remember the import, and later contradict the other dealer.
-            Action::Replace if key.is_imported && self.has_outdated_peer() => {
-                Err(ErrorKind::MembersMismatch.with(format!(
-                    "key {name} is imported, and a member runs version 0.1.7; upgrade it first"
                 )))
             }
             Action::Replace => Ok(()),

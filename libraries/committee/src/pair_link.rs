@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::id::NodeId;
+use quorate_core::roster::Member;
 use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -17,7 +18,6 @@ use crate::message::{AttemptId, Body, Message};
 use crate::node::Node;
 use crate::responder::{self, ReceivedRequest};
 use crate::rounds::{self, QueuedRequest};
-use crate::tls::{Peer, Protocol};
 use crate::{Error, attempt, lock};
 
 /// A message of this host that the peer has not answered.
@@ -34,7 +34,6 @@ pub(crate) struct PairLink {
     pub(crate) peer: u16,
     /// The identity that TLS has authenticated.
     pub(crate) peer_id: NodeId,
-    pub(crate) protocol: Protocol,
     pub(crate) serial: u64,
     /// The peer's requests that this host has approved.
     pub(crate) approvals: Approvals,
@@ -54,16 +53,15 @@ impl PairLink {
     /// Returns the link of a member, and the future that runs its rounds in both directions.
     pub(crate) fn open(
         node: &Arc<Node>,
-        peer: &Peer,
+        peer: &Member,
         serial: u64,
     ) -> (Arc<Self>, impl Future<Output = ()> + use<>) {
         let (approved_requests, queued) = mpsc::unbounded_channel();
         let (channel_requests, received) = mpsc::unbounded_channel();
         let link = Arc::new(Self {
             node: Arc::clone(node),
-            peer: peer.member.index.get(),
-            peer_id: peer.member.identity.node_id(),
-            protocol: peer.protocol,
+            peer: peer.index.get(),
+            peer_id: peer.identity.node_id(),
             serial,
             approvals: Approvals::default(),
             approved_requests,

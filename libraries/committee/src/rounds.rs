@@ -12,12 +12,11 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::limits::{CHANNEL_SLOTS, MAX_LOAD, MAX_ROUNDS, PREVIOUS_CHANNEL_SLOTS};
+use crate::limits::{CHANNEL_SLOTS, MAX_LOAD, MAX_ROUNDS};
 use crate::message::{AttemptId, Body, ChannelRequest, ChannelStep, ItemPosition};
 use crate::pair_link::{PairLink, PendingAnswer};
 use crate::signers::{ChannelError, ChannelSlot, ChannelState, Role, StepResult};
 use crate::signing_attempt::AttemptEvent;
-use crate::tls::Protocol;
 use crate::{Item, Request, Scheme, Signed};
 
 /// The load of an ECDSA item, and of the pair setup of a new ECDSA channel. A FROST item has 1.
@@ -90,12 +89,9 @@ struct RunningRound {
 
 /// Starts rounds until it is dropped.
 pub(crate) async fn run(link: Arc<PairLink>, mut approved: mpsc::UnboundedReceiver<QueuedRequest>) {
-    let slots = match link.protocol {
-        Protocol::Current => CHANNEL_SLOTS,
-        Protocol::Previous => PREVIOUS_CHANNEL_SLOTS,
-    };
     // From the least recently used.
-    let mut idle_slots: VecDeque<_> = (0..slots).map(|number| Slot { number, key: None }).collect();
+    let mut idle_slots: VecDeque<_> =
+        (0..CHANNEL_SLOTS).map(|number| Slot { number, key: None }).collect();
     let mut waiting = VecDeque::new();
     let mut running: BTreeMap<u16, RunningRound> = BTreeMap::new();
     let mut tasks = JoinSet::new();

@@ -13,7 +13,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use crate::limits::{ATTEMPT_BUFFER, ATTEMPT_BUFFER_PER_KEY, CONNECTION_BUFFER, MIN_CHARGE};
 use crate::message::{AttemptId, Body, Message, Step, reported_error};
 use crate::pair_link::PairLink;
-use crate::tls::Protocol;
 use crate::{Error, ErrorKind, lock};
 
 /// The buffer space of an attempt, or of one direction of a connection.
@@ -172,11 +171,6 @@ impl Router {
     /// The signing state of the peer's connection, if it has one.
     pub(crate) fn pair_link(&self, peer: u16) -> Option<Arc<PairLink>> {
         self.links.get(&peer).map(|link| Arc::clone(&link.pair_link))
-    }
-
-    /// Returns whether the peer is connected, and runs version 0.1.7.
-    pub(crate) fn is_outdated(&self, peer: u16) -> bool {
-        self.links.get(&peer).is_some_and(|link| link.pair_link.protocol == Protocol::Previous)
     }
 
     /// Returns whether half of the buffer for the peer is in use.

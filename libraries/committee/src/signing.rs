@@ -167,7 +167,7 @@ impl SigningCall<'_> {
         let failures = self.peers.values().filter_map(|attempts| attempts.failure.as_ref());
         let Some(cause) = failures.clone().min_by_key(|failure| is_transient(failure)) else {
             return ErrorKind::Unavailable.with(
-                "no other member is connected; check that they run version 0.1.7 or later, and \
+                "no other member is connected; check that they run version 0.2.0 or later, and \
                  compare the members files",
             );
         };

@@ -28,29 +28,13 @@ use rustls::{
 use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-/// The ALPN names, which have the version of the messages.
-const CURRENT_PROTOCOL: &[u8] = b"quorate-committee/3";
-const PREVIOUS_PROTOCOL: &[u8] = b"quorate-committee/2";
+/// The ALPN name, which has the version of the messages.
+const PROTOCOL: &[u8] = b"quorate-committee/3";
 // The DER before the 32 bytes of an Ed25519 key (RFC 8410).
 const SPKI_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
 const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
 
 pub(crate) type Stream = TlsStream<TcpStream>;
-
-/// The version of the messages on a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Protocol {
-    /// That of 0.1.7, which has 16 channels, one key in a turn and no import.
-    Previous,
-    Current,
-}
-
-/// The member that a handshake has authenticated.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Peer {
-    pub(crate) member: Member,
-    pub(crate) protocol: Protocol,
-}
 
 /// A host's identity as a TLS key. The members are an argument, because they can change.
 pub(crate) struct TlsIdentity {
@@ -74,7 +58,7 @@ impl TlsIdentity {
         &self,
         socket: TcpStream,
         members: &[Member],
-    ) -> io::Result<(Peer, Stream)> {
+    ) -> io::Result<(Member, Stream)> {
         let accepted = self.pin(members);
         let resolver = AlwaysResolvesServerRawPublicKeys::new(Arc::clone(&self.key));
         let mut config = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
@@ -82,7 +66,7 @@ impl TlsIdentity {
             .map_err(io::Error::other)?
             .with_client_cert_verifier(accepted.clone())
             .with_cert_resolver(Arc::new(resolver));
-        config.alpn_protocols = vec![CURRENT_PROTOCOL.to_vec(), PREVIOUS_PROTOCOL.to_vec()];
+        config.alpn_protocols = vec![PROTOCOL.to_vec()];
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
 
@@ -93,8 +77,7 @@ impl TlsIdentity {
             return Err(io::Error::other("the peer presented no single key"));
         };
         let member = accepted.member(key).map_err(io::Error::other)?;
-        let stream = stream.into();
-        Ok((Peer { member, protocol: protocol_of(&stream)? }, stream))
+        Ok((member, require_protocol(stream.into())?))
     }
 
     /// The settings that reach only `member`.
@@ -106,7 +89,7 @@ impl TlsIdentity {
             .dangerous()
             .with_custom_certificate_verifier(self.pin(&[*member]))
             .with_client_cert_resolver(Arc::new(resolver));
-        config.alpn_protocols = vec![CURRENT_PROTOCOL.to_vec(), PREVIOUS_PROTOCOL.to_vec()];
+        config.alpn_protocols = vec![PROTOCOL.to_vec()];
         config.resumption = Resumption::disabled();
         Ok(config)
     }
@@ -117,19 +100,18 @@ impl TlsIdentity {
     }
 }
 
-pub(crate) async fn connect(config: ClientConfig, address: &str) -> io::Result<(Protocol, Stream)> {
+pub(crate) async fn connect(config: ClientConfig, address: &str) -> io::Result<Stream> {
     let socket = connect_any(lookup_host(address).await?.collect()).await?;
     let name = ServerName::from(socket.peer_addr()?.ip());
     let connector = TlsConnector::from(Arc::new(config));
-    let stream = connector.connect(name, socket).await.map_err(explain_handshake_error)?.into();
-    Ok((protocol_of(&stream)?, stream))
+    let stream = connector.connect(name, socket).await.map_err(explain_handshake_error)?;
+    require_protocol(stream.into())
 }
 
 /// rustls refuses another protocol, but accepts a peer that names none.
-fn protocol_of(stream: &Stream) -> io::Result<Protocol> {
+fn require_protocol(stream: Stream) -> io::Result<Stream> {
     match stream.get_ref().1.alpn_protocol() {
-        Some(CURRENT_PROTOCOL) => Ok(Protocol::Current),
-        Some(PREVIOUS_PROTOCOL) => Ok(Protocol::Previous),
+        Some(PROTOCOL) => Ok(stream),
         _ => Err(unsupported_protocol()),
     }
 }
@@ -147,7 +129,7 @@ fn explain_handshake_error(error: io::Error) -> io::Error {
 fn unsupported_protocol() -> io::Error {
     io::Error::new(
         io::ErrorKind::Unsupported,
-        "the peer speaks another protocol; if it is a member older than 0.1.7, upgrade it",
+        "the peer speaks another protocol; if it is a member older than 0.2.0, upgrade the committee through 0.2.0, or with all members stopped",
     )
 }
 

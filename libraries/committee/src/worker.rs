@@ -249,7 +249,7 @@ impl KeyOperation<'_> {
             }
             // A new member stores the key only after both dealers have agreed with this claim.
             (None, Some((key_id, epoch))) => {
-                transport.origin = Some(OriginCheck::new(&self.node, &self.store, name, key_id));
+                transport.origin = Some(OriginCheck::new(&self.store, name, key_id));
                 let others = roster.members().filter(|it| it.index.get() != self.node.index);
                 (key_id, epoch, others.map(|member| member.identity).collect())
             }

@@ -2,6 +2,7 @@
 
 mod outdated_device;
 
+use std::assert_matches;
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
@@ -274,7 +275,7 @@ async fn archived_charges_count_and_idempotency_keys_stay_bound() {
                 let items = [item(scheme, &format!("pay {amount}"))];
                 match Box::pin(channel.sign(key, &items)).await {
                     Ok(signed) => verify(&wallet, &items[0], &signed[0]),
-                    Err(error) => assert!(matches!(expected, Outcome::Declined(_)), "{error:?}"),
+                    Err(error) => assert_matches!(expected, Outcome::Declined(_), "{error:?}"),
                 }
             }
         });

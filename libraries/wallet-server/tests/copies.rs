@@ -1,5 +1,6 @@
 //! Further devices, which import the copy of a share.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 
 use quorate_core::id::{Epoch, Purpose};
@@ -88,7 +89,7 @@ fn wallet_error<T>(result: Result<T, PartyError>) -> WalletError {
 async fn devices_share_the_wallet_and_its_limit_and_follow_a_refresh(cluster: Cluster) {
     let (mut phone, laptop, _) = two_devices(&cluster, "alice").await;
     let payments = tokio::join!(phone.pay(&cluster, "a", 30), laptop.pay(&cluster, "b", 20));
-    assert!(matches!(payments, (Ok(()), Ok(()))), "{payments:?}");
+    assert_matches!(payments, (Ok(()), Ok(())));
     eventually("the server's state", || {
         cluster.backend.state().events.contains(&"alice CopyFetched 1".to_owned())
     })

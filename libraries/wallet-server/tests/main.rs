@@ -32,7 +32,7 @@ macro_rules! on_both_databases {
 macro_rules! assert_fails {
     ($result:expr, $pattern:pat) => {
         let error = $result.err();
-        assert!(matches!(error, Some($pattern)), "{error:?}");
+        std::assert_matches!(error, Some($pattern));
     };
 }
 

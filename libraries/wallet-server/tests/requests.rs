@@ -1,5 +1,6 @@
 //! Numbering, routing and authentication of HTTP requests.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use quorate_core::id::Purpose;
@@ -121,7 +122,7 @@ async fn an_altered_reply_is_refused_and_its_batch_stays_charged() {
     let error = channel.sign("one", &payment(60)).await.unwrap_err();
     assert!(error.share_released);
     let PartyError::Transport(cause) = error.cause else { panic!("{error:?}") };
-    assert!(matches!(cause.downcast_ref(), Some(RemoteError::InvalidReply)));
+    assert_matches!(cause.downcast_ref(), Some(RemoteError::InvalidReply));
     device.traffic.lock().unwrap().alters_replies = false;
     device.assert_remaining(&cluster, 40).await;
     device.pay(&cluster, "one", 60).await.unwrap();

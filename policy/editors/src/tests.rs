@@ -1,5 +1,7 @@
 //! Edits a document without the CLI, and reads the result with the policy's own parser.
 
+use std::assert_matches;
+
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain},
@@ -195,7 +197,7 @@ fn a_threshold_needs_its_unit_and_enough_approvers() {
     assert_eq!(edited.text(), draft.text().replace("\"1 ETH\"", "\"2 ETH\""));
     assert_eq!(apply("2", None).unwrap_err().message, "--above 2 has no unit");
     let cause = apply("2 ETH", Some(3)).unwrap_err().cause;
-    assert!(matches!(cause, Some(Cause::UnmetQuorum(asked)) if asked.min == 3));
+    assert_matches!(cause, Some(Cause::UnmetQuorum(asked)) if asked.min == 3);
 }
 
 #[test]

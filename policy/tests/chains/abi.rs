@@ -1,5 +1,7 @@
 //! The strict ABI decoder and the signature parser, against alloy's encoder and parser.
 
+use std::assert_matches;
+
 use alloy_dyn_abi::{DynSolType, DynSolValue};
 use alloy_primitives::{B256, I256, U256};
 use proptest::prelude::*;
@@ -63,7 +65,7 @@ fn shared_offsets_are_refused_before_they_expand() {
     // Each level has 2,000 offsets of the next one: 1.6 * 10^13 values in 256 kB.
     let level = words(&[[2000].as_slice(), &[2000 * 32; 2000]].concat());
     let data = [words(&[32]), level.repeat(4)].concat();
-    assert!(matches!(decode("uint256[][][][]", &data), Err(AbiError::OffsetOverlaps { .. })));
+    assert_matches!(decode("uint256[][][][]", &data), Err(AbiError::OffsetOverlaps { .. }));
 }
 
 fn any_type() -> impl Strategy<Value = DynSolType> {
@@ -143,7 +145,7 @@ fn selectors_and_types_are_those_of_alloy() {
 fn a_signature_is_named_canonical_and_bounded() {
     let error = |text: &str| Signature::parse(text).unwrap_err();
     for text in ["", "f", "f(address)", "f(bool a,)", "f(() a)", "f(bool[0] a)", "f(bool a) view"] {
-        assert!(matches!(error(text), SignatureError::Syntax { .. }), "{text}");
+        assert_matches!(error(text), SignatureError::Syntax { .. }, "{text}");
     }
     for kind in ["uint", "uint7", "uint08", "int264", "bytes0", "bytes33", "function"] {
         assert_eq!(error(&format!("f({kind} a)")), SignatureError::UnknownType(kind.to_owned()));

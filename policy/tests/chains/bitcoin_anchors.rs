@@ -1,5 +1,7 @@
 //! Pay-to-anchor outputs, and children that spend them.
 
+use std::assert_matches;
+
 use bitcoin::consensus::{deserialize, serialize};
 use bitcoin::{OutPoint, ScriptBuf, Transaction, TxOut};
 use quorate_policy::bitcoin::{BitcoinRefusal, slim};
@@ -113,10 +115,10 @@ fn a101_a_coin_of_the_wallet_does_not_pass_as_an_anchor() {
         maps.write()
     };
     let case = fee_bump(Scheme::Ecdsa);
-    assert!(matches!(
+    assert_matches!(
         decode(CHAIN, &disguise(&case), &case.keys, &case.base),
         Err(transaction::DecodeError::Bitcoin(BitcoinRefusal::Previous { input: 0, .. }))
-    ));
+    );
     // A Taproot signature commits to the claim, so the network refuses it.
     let case = fee_bump(Scheme::Bip340);
     let raw = disguise(&case);

@@ -1,5 +1,7 @@
 //! PSBT fields and key origins that do not affect what is signed.
 
+use std::assert_matches;
+
 use bitcoin::{ScriptBuf, Sequence};
 use quorate_policy::bitcoin::BitcoinRefusal;
 use quorate_policy::reading::legacy::decode_v1;
@@ -158,7 +160,7 @@ fn data_carries_no_coins_and_is_short_enough_to_be_read() {
     assert_eq!(with(b"memo", 1), refused(BitcoinRefusal::NotAnAddress { output: 2 }));
     assert!(with(&[0xff; 2_900], 0).is_ok());
     let long = with(&[0xff; 3_000], 0);
-    assert!(matches!(long, Err(transaction::DecodeError::Bitcoin(BitcoinRefusal::Malformed(_)))));
+    assert_matches!(long, Err(transaction::DecodeError::Bitcoin(BitcoinRefusal::Malformed(_))));
 }
 
 #[test]

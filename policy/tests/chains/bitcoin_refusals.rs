@@ -1,5 +1,7 @@
 //! Every PSBT that is not signed, and the reason that is given.
 
+use std::assert_matches;
+
 use bitcoin::ScriptBuf;
 use bitcoin::consensus::serialize;
 use quorate_policy::bitcoin::{BitcoinRefusal, MAX_ENDS, MAX_RATE, MAX_WEIGHT};
@@ -34,10 +36,10 @@ fn a101_a_segwit_input_without_its_previous_transaction_is_refused() {
     let mut case = Case::new(Scheme::Ecdsa);
     case.outputs_alone = true;
     for version in [0, 2] {
-        assert!(matches!(
+        assert_matches!(
             refusal(&case, &case.maps(version).write()),
             BitcoinRefusal::Previous { input: 0, .. }
-        ));
+        );
     }
 }
 
@@ -50,13 +52,13 @@ fn a101_a_lie_about_the_amount_is_refused() {
         let mut output = case.previous(1).output[1].clone();
         output.value = bitcoin::Amount::from_sat(1);
         maps.inputs[1][0].1 = serialize(&output);
-        assert!(matches!(refusal(&case, &maps.write()), BitcoinRefusal::Previous { input: 1, .. }));
+        assert_matches!(refusal(&case, &maps.write()), BitcoinRefusal::Previous { input: 1, .. });
         // The previous transaction is a different one.
         let mut maps = case.maps(0);
         let mut previous = case.previous(1);
         previous.output[1].value = bitcoin::Amount::from_sat(1);
         maps.inputs[1][1].1 = serialize(&previous);
-        assert!(matches!(refusal(&case, &maps.write()), BitcoinRefusal::Previous { input: 1, .. }));
+        assert_matches!(refusal(&case, &maps.write()), BitcoinRefusal::Previous { input: 1, .. });
     }
 }
 
@@ -85,16 +87,16 @@ fn a101_an_input_of_somebody_else_is_refused() {
         let raw = case.maps(0).write();
         // The same transaction, asked of another wallet of the same key and of another key.
         let other = decode(CHAIN, &raw, &case.keys, &[4]);
-        assert!(matches!(
+        assert_matches!(
             other,
             Err(transaction::DecodeError::Bitcoin(BitcoinRefusal::NotOurs { input: 0, .. }))
-        ));
+        );
         let keys = Local::new(scheme, 8);
         let other = decode(CHAIN, &raw, &keys, &case.base);
-        assert!(matches!(
+        assert_matches!(
             other,
             Err(transaction::DecodeError::Bitcoin(BitcoinRefusal::NotOurs { input: 0, .. }))
-        ));
+        );
     }
 }
 
@@ -130,14 +132,14 @@ fn a_path_outside_of_the_wallet_is_refused() {
             let mut case = Case::new(scheme);
             case.inputs[1].path.clone_from(&path);
             let found = refusal(&case, &case.maps(0).write());
-            assert!(matches!(found, BitcoinRefusal::Path { .. }), "{path:?}: {found}");
+            assert_matches!(found, BitcoinRefusal::Path { .. }, "{path:?}: {found}");
         }
         let case = Case::new(scheme);
         let mut maps = case.maps(0);
         let field = maps.inputs[1].last_mut().unwrap();
         let at = field.1.len() - 1;
         field.1[at] = 0x80;
-        assert!(matches!(refusal(&case, &maps.write()), BitcoinRefusal::Path { .. }));
+        assert_matches!(refusal(&case, &maps.write()), BitcoinRefusal::Path { .. });
     }
 }
 
@@ -356,7 +358,7 @@ fn a101_an_excessive_fee_rate_is_refused() {
         case.inputs[0].satoshi = most;
         assert!(decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base).is_ok());
         case.inputs[0].satoshi = most + 1;
-        assert!(matches!(refusal(&case, &case.maps(0).write()), BitcoinRefusal::FeeRate { .. }));
+        assert_matches!(refusal(&case, &case.maps(0).write()), BitcoinRefusal::FeeRate { .. });
     }
 }
 
@@ -382,7 +384,7 @@ fn change_goes_back_where_wallets_look_for_it() {
                 assert_eq!(decoded.transfers.len(), 1, "{path:?}");
             } else {
                 let found = refusal(&case, &raw);
-                assert!(matches!(found, BitcoinRefusal::FarChange { output: 1, .. }), "{path:?}");
+                assert_matches!(found, BitcoinRefusal::FarChange { output: 1, .. }, "{path:?}");
             }
         }
     }

@@ -6,6 +6,7 @@
 pub(crate) mod payment;
 mod samples;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
@@ -53,7 +54,7 @@ fn check_decoded(sample: &Sample, raw: &[u8]) -> bool {
     let info = implementation(sample.chain.family()).info();
     let Ok(decoded) = decode(sample.chain, raw, &sample.signer, &sample.path) else {
         let assembled = assemble(sample.chain, raw, &sample.signer, &sample.path, &[vec![1; 64]]);
-        assert!(matches!(assembled, Err(AssembleError::Refused(_))), "{assembled:?}");
+        assert_matches!(assembled, Err(AssembleError::Refused(_)));
         return false;
     };
     assert!(!decoded.transfers.is_empty() && !decoded.rendering.is_empty());
@@ -224,7 +225,7 @@ fn assembly_checks_signatures_and_gives_a_transaction_hash() {
             assert_eq!(wrong, Err(AssembleError::Count { needed, got }));
         }
         let short = assemble(*chain, raw, signer, path, &vec![vec![1; 63]; needed]);
-        assert!(matches!(short, Err(AssembleError::Signature { index: 0, .. })), "{short:?}");
+        assert_matches!(short, Err(AssembleError::Signature { index: 0, .. }));
     }
 }
 

@@ -1,6 +1,8 @@
 //! Ethereum: published vectors, another implementation's transactions, calls down to the last bit,
 //! and every refusal.
 
+use std::assert_matches;
+
 use alloy_primitives::{Address as EthereumAddress, U256, keccak256};
 use alloy_rlp::Encodable;
 use k256::ecdsa::{RecoveryId, Signature, SigningKey, VerifyingKey};
@@ -336,18 +338,18 @@ fn a102_arguments_are_those_of_the_abi_to_the_last_bit() {
             let mut dirty = data.clone();
             dirty[at] = 1;
             let found = read(1, &Draft::call(dirty).write());
-            assert!(matches!(found, Err(EvmRefusal::Arguments { .. })), "byte {at}");
+            assert_matches!(found, Err(EvmRefusal::Arguments { .. }), "byte {at}");
         }
         for len in 4..data.len() {
             let found = read(1, &Draft::call(data[..len].to_vec()).write());
-            assert!(matches!(found, Err(EvmRefusal::Arguments { .. })), "{len} bytes");
+            assert_matches!(found, Err(EvmRefusal::Arguments { .. }), "{len} bytes");
         }
         let long = [data.as_slice(), &[0]].concat();
         let found = read(1, &Draft::call(long).write());
-        assert!(matches!(found, Err(EvmRefusal::Call(CallError::Suffix { len: 1, .. }))));
+        assert_matches!(found, Err(EvmRefusal::Call(CallError::Suffix { len: 1, .. })));
         let coins = Draft { value: U256::from(1), ..Draft::call(data) };
         let found = read(1, &coins.write());
-        assert!(matches!(found, Err(EvmRefusal::ValueWithToken { .. })));
+        assert_matches!(found, Err(EvmRefusal::ValueWithToken { .. }));
     }
     for len in 1..4 {
         assert_eq!(
@@ -479,7 +481,7 @@ fn malformed_signatures_are_not_assembled() {
     id[64] = 2;
     for bad in [high, id, good[..64].to_vec(), [good.as_slice(), &[0]].concat()] {
         let made = assemble(chain, &raw, &keys(), &[], &[bad]);
-        assert!(matches!(made, Err(AssembleError::Signature { index: 0, .. })));
+        assert_matches!(made, Err(AssembleError::Signature { index: 0, .. }));
     }
     assert_eq!(
         assemble(chain, &raw, &keys(), &[], &[]),

@@ -1,5 +1,7 @@
 //! Version 2 of the EVM decoder, without a policy: built-in calls, batches and summary lines.
 
+use std::assert_matches;
+
 use alloy_consensus::SignableTransaction as _;
 use alloy_primitives::{TxKind, U256, hex};
 use quorate_policy::amount::Amount;
@@ -99,21 +101,15 @@ fn nft_transfers_count_items_and_show_ids() {
         dirty[40] = 1;
         for bad in [dirty, data[..data.len() - 1].to_vec(), [&data[..], &[0; 32]].concat()] {
             let error = read(1, COLLECTION, 0, &bad).unwrap_err();
-            assert!(
-                matches!(
-                    error,
-                    DecodeError::Ethereum(EvmRefusal::Call(CallError::Arguments { .. }))
-                ),
-                "{error}"
+            assert_matches!(
+                error,
+                DecodeError::Ethereum(EvmRefusal::Call(CallError::Arguments { .. }))
             );
         }
     }
     for (ids, amounts) in [(&[1, 2][..], &[3][..]), (&[], &[])] {
         let error = read(1, COLLECTION, 0, &erc1155_batch(TO, ids, amounts, &[])).unwrap_err();
-        assert!(
-            matches!(error, DecodeError::Ethereum(EvmRefusal::Call(CallError::NftBatch { .. }))),
-            "{error}"
-        );
+        assert_matches!(error, DecodeError::Ethereum(EvmRefusal::Call(CallError::NftBatch { .. })));
     }
 }
 
@@ -169,10 +165,7 @@ fn validator_requests_show_the_validator_and_count_the_fee() {
         assert_eq!(movements(&decoded), [moved(Kind::Stake, Asset::Native, contract, 2)]);
         assert_shows(&decoded, words);
         let error = read(1, contract, 2, &data[1..]).unwrap_err();
-        assert!(
-            matches!(error, DecodeError::Ethereum(EvmRefusal::Call(CallError::Length { .. }))),
-            "{error}"
-        );
+        assert_matches!(error, DecodeError::Ethereum(EvmRefusal::Call(CallError::Length { .. })));
     }
     let decoded = read(1, CONSOLIDATIONS, 2, &[&key[..], &[8; 48]].concat()).unwrap();
     assert_eq!(decoded.transfers[0].kind, Kind::ContractCall);
@@ -288,9 +281,9 @@ fn depth_and_size_are_bounded() {
     let innermost = moved(Kind::Erc20Transfer, Asset::Erc20(COLLECTION), TO, 1);
     assert_eq!(movements(&read(1, to, 0, &data).unwrap()), [innermost]);
     let error = read(1, [8; 20], 0, &through_safe(to, 0, &data)).unwrap_err();
-    assert!(
-        matches!(error, DecodeError::Ethereum(EvmRefusal::Call(CallError::TooDeep { max: 8, .. }))),
-        "{error}"
+    assert_matches!(
+        error,
+        DecodeError::Ethereum(EvmRefusal::Call(CallError::TooDeep { max: 8, .. }))
     );
 
     let mut data = vec![0x77; 768 * 1024];

@@ -3,6 +3,7 @@
 mod effects;
 mod generated;
 
+use std::assert_matches;
 use std::sync::LazyLock;
 
 use alloy_primitives::keccak256;
@@ -449,5 +450,5 @@ fn a_message_takes_one_signature_of_its_own_form() {
     let none = assemble(chain, &raw, &keys(), &[], &[]);
     assert_eq!(none, Err(AssembleError::Count { needed: 1, got: 0 }));
     let short = assemble(chain, &raw, &keys(), &[], &[vec![1; 64]]);
-    assert!(matches!(short, Err(AssembleError::Signature { index: 0, .. })));
+    assert_matches!(short, Err(AssembleError::Signature { index: 0, .. }));
 }

@@ -1,5 +1,7 @@
 //! Opaque wallets: what they sign, and the policy's rules that keep them apart from decoded ones.
 
+use std::assert_matches;
+
 use quorate_policy::chain::{Chain, opaque_payload};
 use quorate_policy::compare::describe;
 use quorate_policy::document::Document;
@@ -89,7 +91,7 @@ fn the_signature_covers_the_whole_message_and_no_frame() {
         assert!(tasks[0].is_signed_by(&signer, &signed));
 
         let short = assemble(chain(scheme), &raw, &signer, &[], &[vec![1; 63]]);
-        assert!(matches!(short, Err(AssembleError::Signature { .. })), "{short:?}");
+        assert_matches!(short, Err(AssembleError::Signature { .. }));
     }
 }
 
@@ -141,7 +143,7 @@ fn the_first_line_has_the_warning_length_hash_and_description_as_text() {
 #[test]
 fn only_a_rule_that_names_the_wallet_allows_it_and_wildcards_still_restrict() {
     let named = rule("named", "allow", NAMED);
-    assert!(matches!(verdict(std::slice::from_ref(&named), 7), Verdict::Approved(_)));
+    assert_matches!(verdict(std::slice::from_ref(&named), 7), Verdict::Approved(_));
     for wildcard in ["match = {}", "match = { kind = 'opaque_message', initiator = 'alice' }"] {
         assert_eq!(denial(verdict(&[rule("all", "allow", wildcard)], 7)), [Code::NoRule]);
 
@@ -150,7 +152,7 @@ fn only_a_rule_that_names_the_wallet_allows_it_and_wildcards_still_restrict() {
 
         for condition in [ONE_APPROVAL, "delay = '1h'"] {
             let conditional = rule("all", "allow", &format!("{wildcard}\n{condition}"));
-            assert!(matches!(verdict(&[named.clone(), conditional], 7), Verdict::Needs(_)));
+            assert_matches!(verdict(&[named.clone(), conditional], 7), Verdict::Needs(_));
         }
     }
 
@@ -200,7 +202,7 @@ fn a_key_is_opaque_or_decoded_in_a_version_and_all_its_ancestors() {
     for (first, later) in [(&opaque, &decoded), (&decoded, &opaque)] {
         let without_wallets = successor(&installed(header() + first), "").unwrap();
         let refused = successor(&without_wallets, later);
-        assert!(matches!(refused, Err(GovernanceError::Document(_))), "{refused:?}");
+        assert_matches!(refused, Err(GovernanceError::Document(_)));
         successor(&without_wallets, first).unwrap();
     }
 }

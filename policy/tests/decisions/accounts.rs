@@ -2,6 +2,8 @@
 
 #![expect(clippy::string_slice, reason = "signatures and hexadecimal digits are ASCII")]
 
+use std::assert_matches;
+
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_dyn_abi::{DynSolType, TypedData};
 use alloy_primitives::{TxKind, U256, keccak256};
@@ -191,12 +193,9 @@ fn both_forms_of_a_safe_transaction_are_refused_alike() {
     let dirty = format!("{}1{}", &call[..10], &call[11..]);
     for data in [call.clone() + "00", call[..call.len() - 2].to_owned(), dirty] {
         let error = refusal("", &transaction(SAFE, 0, &data));
-        assert!(
-            matches!(
-                error,
-                DecodeError::Ethereum(EvmRefusal::Account(AccountError::Encoding { .. }))
-            ),
-            "{error}"
+        assert_matches!(
+            error,
+            DecodeError::Ethereum(EvmRefusal::Account(AccountError::Encoding { .. }))
         );
     }
 }
@@ -450,12 +449,9 @@ fn self_calls_delegate_calls_and_unknown_modes_are_refused_by_name() {
     let error = refusal(&named(), &request(&operation("0x4f1ef286"))).to_string();
     assert!(error.contains("function 0x4f1ef286 of the smart account"), "{error}");
     let error = refusal(&smart_account(ACCOUNT, FACTORY), &operation_with("nonce", "1"));
-    assert!(
-        matches!(
-            error,
-            DecodeError::Ethereum(EvmRefusal::Account(AccountError::EntryPoint { .. }))
-        ),
-        "{error}"
+    assert_matches!(
+        error,
+        DecodeError::Ethereum(EvmRefusal::Account(AccountError::EntryPoint { .. }))
     );
 }
 
@@ -539,12 +535,9 @@ fn a_bundle_cannot_carry_an_operation_of_a_named_account() {
     };
     for intent in bundles(ACCOUNT) {
         let error = refusal(&named(), &intent);
-        assert!(
-            matches!(
-                error,
-                DecodeError::Ethereum(EvmRefusal::Account(AccountError::Bundle { .. }))
-            ),
-            "{error}"
+        assert_matches!(
+            error,
+            DecodeError::Ethereum(EvmRefusal::Account(AccountError::Bundle { .. }))
         );
     }
     for intent in bundles(UNKNOWN_PARTY) {

@@ -7,6 +7,8 @@ mod payments;
 mod recipients;
 mod stops;
 
+use std::assert_matches;
+
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::document::PolicyHash;
@@ -152,7 +154,7 @@ fn an_addition_needs_the_lists_quorum_of_unsuspended_people() {
     });
     assert!(refusal(&suspended, ADDERS).contains("bob (the credential laptop is suspended)"));
     let late = open.with_address_record(&signed(&record, ADDERS, NOW), Origin::Host, at(DUE));
-    assert!(matches!(late, Err(AddressBookError::Signatures { .. })));
+    assert_matches!(late, Err(AddressBookError::Signatures { .. }));
     let other = signed(&addition(&open, vec![entry(place(2))], NOW), ADDERS, NOW);
     let swapped = SignedDocument { document: record.render(), ..other };
     assert!(open.with(GovernanceRecord::Policy(swapped), at(NOW)).is_err());
@@ -312,7 +314,7 @@ fn an_addition_is_refused_if_a_pending_version_changes_its_list_before_its_wait_
     let pending = with_version(&book(&one), &edited(&one, ("\"2h\"", "\"1h\"")), NOW);
     let submit = |ms| offer(&pending, &addition(&pending, vec![numbered(1)], ms), ADDERS, ms);
     assert!(submit(NOW + 46 * HOUR).is_ok());
-    assert!(matches!(submit(NOW + 46 * HOUR + 1), Err(AddressBookError::ListChanges { .. })));
+    assert_matches!(submit(NOW + 46 * HOUR + 1), Err(AddressBookError::ListChanges { .. }));
 }
 
 #[test]
@@ -327,7 +329,7 @@ fn quotas_bound_each_signer_but_never_a_removal_of_listed_entries() {
     assert!(offer(&full, &more, ADDERS, DUE).is_ok());
     let unmatched = removal(&full, &[numbered(999)], &[], NOW);
     let refused = offer(&restarted(&full), &unmatched, &["erin"], NOW);
-    assert!(matches!(refused, Err(AddressBookError::Full { .. })));
+    assert_matches!(refused, Err(AddressBookError::Full { .. }));
     assert!(offer(&full, &unmatched, &["frank"], NOW).is_ok());
     assert_eq!(remove(&full, &numbered(0), NOW).waiting_additions(&at(NOW)).len(), 255);
     // No quota refuses what a threshold of nodes attest.

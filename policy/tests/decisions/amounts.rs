@@ -1,5 +1,7 @@
 //! Amounts with units, labels in any script, and timestamps with offsets.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Asset, Chain};
@@ -191,9 +193,9 @@ fn a_symbol_selects_an_asset_only_if_it_names_one() {
     assert_eq!(resolve(solana(), "2 usdc"), Ok((Asset::parse(&mint).unwrap(), 2_000_000.into())));
     assert_eq!(resolve(solana(), "2 SOL"), Ok((Asset::Native, (2 * SOL).into())));
     assert_eq!(resolve(solana(), "2"), Err(UnitError::NoAsset));
-    assert!(matches!(resolve(solana(), "2 ETH"), Err(UnitError::UnknownSymbol { .. })));
-    assert!(matches!(resolve(all(), "2 USDC"), Err(UnitError::AmbiguousSymbol { .. })));
-    assert!(matches!(resolve(all(), "2 SOL"), Err(UnitError::SeveralUnits { .. })));
+    assert_matches!(resolve(solana(), "2 ETH"), Err(UnitError::UnknownSymbol { .. }));
+    assert_matches!(resolve(all(), "2 USDC"), Err(UnitError::AmbiguousSymbol { .. }));
+    assert_matches!(resolve(all(), "2 SOL"), Err(UnitError::SeveralUnits { .. }));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Block lists and deny rules: every address that a request reaches, on every chain.
 
+use std::assert_matches;
+
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{TxKind, keccak256};
 use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
@@ -236,8 +238,8 @@ fn a_list_is_bounded_and_holds_addresses_only() {
     let case = Case::new(policy(&full));
     assert!(is_approved(&case.decide(&pay(many[0], 1), &[])));
     refusal(&case.decide(&pay(many[MAX_ADDRESSES], 1), &[]));
-    assert!(matches!(
+    assert_matches!(
         full.with_restriction(&restriction(&one, SIEM), at(NOW)),
         Err(RestrictionError::Full { what: "listed Solana addresses", .. })
-    ));
+    );
 }

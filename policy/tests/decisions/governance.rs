@@ -1,5 +1,7 @@
 //! Policy changes, freezes and unfreezes (attack A94).
 
+use std::assert_matches;
+
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{
     Change, FreezeError, GovernanceError, Installed, Phase, SignedDocument, classify, install,
@@ -112,10 +114,7 @@ fn a_signature_is_for_one_document() {
     altered[3].common.cluster = "c-02".to_owned();
     for consent in altered {
         let error = try_with(sign(&Statement::Policy(consent)), NOW).unwrap_err();
-        assert!(
-            matches!(&error, GovernanceError::Quorum { ignored, .. } if ignored.len() == 1),
-            "{error}"
-        );
+        assert_matches!(&error, GovernanceError::Quorum { ignored, .. } if ignored.len() == 1);
     }
     let forged =
         SignedStatement::sign(&Statement::Policy(good.clone()), &key("erin", "laptop")).unwrap();
@@ -141,7 +140,7 @@ fn a_tightening_is_immediate_and_a_loosening_needs_quorum_and_delay() {
     {
         let error = install(Some(&first), &cluster(), &signed_document(&text, names, NOW), NOW)
             .unwrap_err();
-        assert!(matches!(error, GovernanceError::Quorum { change: Change::Loosen, .. }), "{error}");
+        assert_matches!(error, GovernanceError::Quorum { change: Change::Loosen, .. });
     }
     let strangers = signed_document(&text, &["alice", "dave"], NOW);
     let error = install(Some(&first), &cluster(), &strangers, NOW).unwrap_err();
@@ -190,8 +189,8 @@ fn a94_an_older_version_cannot_be_reinstalled() {
         errors[1],
         GovernanceError::PrevHash { expected: *policies.in_force(NOW).hash(), found: other }
     );
-    assert!(matches!(errors[2], GovernanceError::WrongPolicy { .. }));
-    assert!(matches!(errors[3], GovernanceError::WrongCluster { .. }));
+    assert_matches!(errors[2], GovernanceError::WrongPolicy { .. });
+    assert_matches!(errors[3], GovernanceError::WrongCluster { .. });
     assert_eq!(policies.0.summary(), before.0.summary());
     assert!(policies.install(&signed_document(&good, &["erin"], NOW), NOW).is_ok());
 }
@@ -213,10 +212,10 @@ fn a94_a_loosening_waits_and_can_be_vetoed_by_a_tightening() {
     // active version.
     let waiting = *policies.pending(NOW).unwrap().hash();
     let on_top = signed_document(&with_rules(3, &waiting, &tighter()), &["erin"], NOW);
-    assert!(matches!(
+    assert_matches!(
         policies.install(&on_top, NOW),
         Err(GovernanceError::Version { expected: 2, found: 3 })
-    ));
+    );
     // Another loosening cannot replace it.
     let other = RULE.edit("\"1000\"", "\"3000\"");
     let other = signed_document(&with_rules(2, &hash, &other), &["erin", "frank", "grace"], NOW);
@@ -246,7 +245,7 @@ fn only_a_tighter_version_replaces_a_pending_tightening() {
     // Neither a looser version nor a tighter one that starts later, which would postpone the
     // tightening.
     for other in [version("\"900\"", "2026-12-05"), version("\"400\"", "2026-12-06")] {
-        assert!(matches!(policies.install(&other, NOW), Err(GovernanceError::Pending { .. })));
+        assert_matches!(policies.install(&other, NOW), Err(GovernanceError::Pending { .. }));
     }
     for from in ["2026-12-05", "2026-12-04"] {
         assert!(policies.install(&version("\"400\"", from), NOW).is_ok());
@@ -581,7 +580,7 @@ fn freezing_takes_one_signer_and_unfreezing_a_quorum_and_delay() {
     let at = NOW + MINUTE;
     let quorum = |at_ms| ["erin", "frank", "grace"].map(|name| unfreeze(name, at_ms));
     for few in [&quorum(at)[..2], &quorum(at)[1..]] {
-        assert!(matches!(act(&frozen, few, at), Err(FreezeError::Quorum { .. })));
+        assert_matches!(act(&frozen, few, at), Err(FreezeError::Quorum { .. }));
     }
     let thawing = act(&frozen, &quorum(at), at).unwrap();
     let resumes_ms = at + 4 * HOUR;
@@ -594,9 +593,9 @@ fn freezing_takes_one_signer_and_unfreezing_a_quorum_and_delay() {
 
     // A new freeze applies, and neither earlier nor post-dated consents lift it.
     let again = act(&thawing, &[freeze("erin", "laptop", at + 1)], at + MINUTE).unwrap();
-    assert!(matches!(phase(&again, resumes_ms), Phase::Frozen { .. }));
+    assert_matches!(phase(&again, resumes_ms), Phase::Frozen { .. });
     let error = act(&again, &quorum(at + 2), at + 2 * MINUTE).unwrap_err();
-    assert!(matches!(&error, FreezeError::Quorum { ignored, .. } if ignored.len() == 3), "{error}");
+    assert_matches!(&error, FreezeError::Quorum { ignored, .. } if ignored.len() == 3);
     let ahead = quorum(at + 3 * MINUTE);
     assert!(act(&again, &ahead, at + 2 * MINUTE).is_err());
     assert!(act(&again, &ahead, at + 3 * MINUTE).is_ok());
@@ -611,16 +610,16 @@ fn a_freeze_needs_an_authorised_signer() {
         check(&freeze("alice", "laptop", NOW)),
         FreezeError::NotEntitled { name: "alice".to_owned() }
     );
-    assert!(matches!(check(&freeze("mallory", "laptop", NOW)), FreezeError::UnknownSigner { .. }));
-    assert!(matches!(check(&freeze("erin", "phone", NOW)), FreezeError::UnknownSigner { .. }));
+    assert_matches!(check(&freeze("mallory", "laptop", NOW)), FreezeError::UnknownSigner { .. });
+    assert_matches!(check(&freeze("erin", "phone", NOW)), FreezeError::UnknownSigner { .. });
     let Statement::Freeze(inner) = freeze("erin", "laptop", NOW).statement().clone() else {
         panic!()
     };
     let forged =
         SignedStatement::sign(&Statement::Freeze(inner.clone()), &key("alice", "laptop")).unwrap();
-    assert!(matches!(check(&forged), FreezeError::Signature(_)));
+    assert_matches!(check(&forged), FreezeError::Signature(_));
     let mut elsewhere = inner;
     elsewhere.common.cluster = "c-02".to_owned();
     assert_eq!(check(&sign(&Statement::Freeze(elsewhere))), FreezeError::WrongCluster);
-    assert!(matches!(check(&freeze("erin", "laptop", NOW + 2 * HOUR)), FreezeError::Timing(_)));
+    assert_matches!(check(&freeze("erin", "laptop", NOW + 2 * HOUR)), FreezeError::Timing(_));
 }

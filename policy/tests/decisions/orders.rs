@@ -1,5 +1,7 @@
 //! Authorisation of key operations and scheduled refreshes.
 
+use std::assert_matches;
+
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{
     KeyOperation, KeyOperationError, SCHEDULED_ATTEMPTS, ScheduledRefreshError, authorise,
@@ -198,7 +200,7 @@ fn each_key_operation_needs_its_quorum_of_matching_statements() {
             [["erin", "grace"].as_slice(), &["erin", "erin", "grace"], &["erin", "frank", "alice"]]
         {
             let refused = quorum_of(&strong, names);
-            assert!(matches!(refused, Err(KeyOperationError::Quorum { .. })), "{refused:?}");
+            assert_matches!(refused, Err(KeyOperationError::Quorum { .. }));
         }
         assert_eq!(quorum_of(&strong, &["erin", "frank", "grace"]), Ok(strong.clone()));
     }
@@ -228,7 +230,7 @@ fn each_key_operation_needs_its_quorum_of_matching_statements() {
 fn before_the_first_policy_the_governors_decide_and_nobody_exports() {
     let matter = KeyOperation::Reshare(reshare());
     let by = |names: &[&str]| authorise(None, &cluster(), &signed(&matter, names), NOW);
-    assert!(matches!(by(&["erin"]), Err(KeyOperationError::Quorum { .. })));
+    assert_matches!(by(&["erin"]), Err(KeyOperationError::Quorum { .. }));
     assert_eq!(by(&["erin", "grace"]), Ok(matter.clone()));
     let all = signed(&export(), &["erin", "frank", "grace"]);
     assert_eq!(authorise(None, &cluster(), &all, NOW), Err(KeyOperationError::Never));

@@ -1,5 +1,7 @@
 //! Addresses as people paste them, with the examples of each standard.
 
+use std::assert_matches;
+
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::pasted::{MAX_PASTED_BYTES, PasteError, PastedAddress, parse_bare};
@@ -68,7 +70,7 @@ fn bip_321_offers_addresses_in_parameters() {
     let test = "tb1qw508d6qejxtdg4y5r3zarvary0c5xw7kxpjzsx";
     let link = format!("bitcoin:?tb={test}");
     assert_eq!(read(&link, "bitcoin:testnet", 1).as_deref(), Ok(test));
-    assert!(matches!(read(&link, "bitcoin:mainnet", 1), Err(PasteError::NotOnChain(_))));
+    assert_matches!(read(&link, "bitcoin:mainnet", 1), Err(PasteError::NotOnChain(_)));
 }
 
 #[test]
@@ -153,7 +155,7 @@ fn the_examples_of_caip_10() {
         "cosmos:cosmoshub-3:cosmos1t2uflqwqe0fsj0shcfkrvpukewcw40yjj6hdc0",
         "polkadot:b0a8d493285c2df73290dfb7e61f870f:5hmuyxw9xdgbpptgypokw4thfyoe3ryenebr381z9iaegmfy",
     ] {
-        assert!(matches!(PastedAddress::parse(text), Err(PasteError::UnknownNetwork(_))), "{text}");
+        assert_matches!(PastedAddress::parse(text), Err(PasteError::UnknownNetwork(_)), "{text}");
     }
 }
 

@@ -1,6 +1,8 @@
 //! Replication of governance records: a late party reaches the same state in any delivery order
 //! (attack A94).
 
+use std::assert_matches;
+
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::PolicyHash;
@@ -86,9 +88,9 @@ fn a94_signatures_are_evaluated_as_of_the_records_time() {
     let there = book_with(&all);
     // A month later the signatures have expired, so direct submission fails.
     let fresh = RecordSet::new(cluster()).with(first(), at(month));
-    assert!(matches!(fresh, Err(RecordError::Policy(GovernanceError::Quorum { .. }))));
+    assert_matches!(fresh, Err(RecordError::Policy(GovernanceError::Quorum { .. })));
     let behind = book_with(&all[..1]).with(tighter, at(month));
-    assert!(matches!(behind, Err(RecordError::Policy(GovernanceError::Unsigned { .. }))));
+    assert_matches!(behind, Err(RecordError::Policy(GovernanceError::Unsigned { .. })));
     // As of their attested time they are valid, in any delivery order.
     for order in [[0, 1], [1, 0]] {
         let book = delivered(&all, &order, month);
@@ -138,7 +140,7 @@ fn forked_parties_converge_at_the_next_version() {
         let next = third(&one, names);
         let strict =
             book_with(&[(first(), NOW), (other.clone(), NOW)]).with(next.0.clone(), at(next.1));
-        assert!(matches!(strict, Err(RecordError::Policy(GovernanceError::PrevHash { .. }))));
+        assert_matches!(strict, Err(RecordError::Policy(GovernanceError::PrevHash { .. })));
         let forked = book_with(&[(first(), NOW), (other.clone(), NOW)]);
         let book = replicated(&forked, &[(one.clone(), NOW + MINUTE), next], 2, NOW + HOUR).book;
         let version = |ms| book.in_force(&at(ms)).unwrap().document().version();
@@ -184,11 +186,11 @@ fn a_freeze_that_arrives_after_its_unfreeze_is_still_lifted() {
     let stop = order(vec![freeze("erin", "laptop", NOW)]);
     let lifted = book_with(&[(first(), NOW), (lift(&[stop.id()], NOW), NOW)]);
     let book = replicated(&lifted, &[(stop, NOW)], 2, NOW).book;
-    assert!(matches!(book.phase(&at(NOW)), Phase::Thawing { .. }));
+    assert_matches!(book.phase(&at(NOW)), Phase::Thawing { .. });
     assert_eq!(book.phase(&at(NOW + 4 * HOUR)), Phase::Running);
     // A party that knows of no freeze refuses an unfreeze that names none.
     let refused = book_with(&[(first(), NOW)]).with(resume(NOW), at(NOW));
-    assert!(matches!(refused, Err(RecordError::Freeze(FreezeError::NotFrozen))));
+    assert_matches!(refused, Err(RecordError::Freeze(FreezeError::NotFrozen)));
 }
 
 #[test]
@@ -199,7 +201,7 @@ fn a_wall_clock_set_ahead_ends_no_delay() {
         (resume(NOW + 1), NOW + 1),
     ]);
     let ahead = Moment { wall_ms: NOW + 5 * HOUR, witnessed_ms: NOW + HOUR };
-    assert!(matches!(book.phase(&ahead), Phase::Thawing { .. }));
+    assert_matches!(book.phase(&ahead), Phase::Thawing { .. });
     assert_eq!(book.phase(&at(NOW + 5 * HOUR)), Phase::Running);
 }
 
@@ -293,7 +295,7 @@ fn suspensions_cannot_make_a_quorum_unreachable() {
     let text = version(2, &begun, &[GOVERNANCE, &more, &wallet(), &RULE.edit("\"2000", "\"3000")]);
     let signed = |names: &[&str]| GovernanceRecord::Policy(signed_document(&text, names, NOW));
     let refused = book.with(signed(&["dave", "frank", "grace"]), at(NOW));
-    assert!(matches!(refused, Err(RecordError::Policy(GovernanceError::Quorum { .. }))));
+    assert_matches!(refused, Err(RecordError::Policy(GovernanceError::Quorum { .. })));
     assert!(book.with(signed(&["erin", "frank", "grace"]), at(NOW)).is_ok());
 }
 
@@ -400,10 +402,10 @@ fn replication_accepts_only_new_valid_records() {
     let kept =
         RecordSet::restore(cluster(), [first(), bad.clone()].map(|row| (row, at(NOW), None)));
     assert!(kept.contains(&bad.id()) && !kept.follows(&bad.id()));
-    assert!(matches!(
+    assert_matches!(
         kept.with(bad, at(NOW)),
         Err(RecordError::Freeze(FreezeError::NotEntitled { .. }))
-    ));
+    );
 }
 
 #[test]
@@ -413,7 +415,7 @@ fn a_redundant_governance_action_is_refused() {
     // Its signer's date does not lift a freeze; only an unfreeze that names it does.
     let old = order(vec![freeze("siem-1", "key", NOW)]);
     let frozen = book.with(old.clone(), at(NOW + 2)).unwrap();
-    assert!(matches!(frozen.phase(&at(NOW + DAY)), Phase::Frozen { .. }));
+    assert_matches!(frozen.phase(&at(NOW + DAY)), Phase::Frozen { .. });
     let named = book.with(lift(&[old.id()], NOW + 1), at(NOW + 1)).unwrap();
     let waiting = named.with(old.clone(), at(NOW + 2)).unwrap();
     assert!(waiting.standing(&at(NOW + 2)).iter().any(|freeze| freeze.record == old.id()));
@@ -423,7 +425,7 @@ fn a_redundant_governance_action_is_refused() {
     assert!(book.with(fresh, at(NOW + 2)).is_ok());
     let one = book.with(suspend("alice", "laptop", "erin", NOW), at(NOW));
     let twice = suspend("alice", "laptop", "frank", NOW);
-    assert!(matches!(one.unwrap().with(twice, at(NOW)), Err(RecordError::Suspended { .. })));
+    assert_matches!(one.unwrap().with(twice, at(NOW)), Err(RecordError::Suspended { .. }));
 }
 
 #[test]

@@ -6,7 +6,6 @@ use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::Chain;
 use quorate_policy::conflict::ConflictKey;
-use quorate_policy::context::SummaryVersion;
 use quorate_policy::evaluate::entry::evaluate_with;
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict};
 use quorate_policy::governance::{Change, Installed, classify};
@@ -101,7 +100,7 @@ fn yes(
 ) -> SignedStatement {
     let asked = signed.intent();
     let summaries = Summaries::new(policy.document(), asked, keys).unwrap();
-    let lines = summaries.get(SummaryVersion::V1).lines.details().to_vec();
+    let lines = summaries.v1.unwrap_or(summaries.v2).lines.details().to_vec();
     let hash = *policy.hash().as_bytes();
     let common = common(who, "laptop", NOW - MINUTE);
     let vote = Approval::new(common, asked, hash, Decision::Approve, lines);

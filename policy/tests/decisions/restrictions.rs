@@ -1,5 +1,6 @@
 //! Guardians and restrictions: what a guardian key can do, and the limits on a thief who has it.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
@@ -167,26 +168,26 @@ fn a_guardian_does_nothing_else() {
         document: next.into_bytes(),
         signatures: vec![consent],
     });
-    assert!(matches!(
+    assert_matches!(
         open.with(next, at(NOW)),
         Err(RecordError::Policy(GovernanceError::Unsigned { .. }))
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         open.with(suspension("erin", "laptop", SIEM), at(NOW)),
         Err(RecordError::Freeze(FreezeError::NotEntitled { .. }))
-    ));
+    );
 
     let stop = |n: u64| GovernanceRecord::action(vec![freeze(SIEM, "key", NOW - n)]).unwrap();
     let frozen = (0..4).fold(open.clone(), |book, n| book.with(stop(n), at(NOW - 9)).unwrap());
-    assert!(matches!(frozen.phase(&at(NOW)), Phase::Frozen { .. }));
+    assert_matches!(frozen.phase(&at(NOW)), Phase::Frozen { .. });
     assert_eq!(frozen.with(stop(4), at(NOW)).unwrap_err(), RecordError::Full);
     let by_person = GovernanceRecord::action(vec![freeze("erin", "laptop", NOW)]).unwrap();
     assert!(frozen.with(by_person, at(NOW)).is_ok());
     let resume = by(SIEM, |common| Statement::Unfreeze(Unfreeze { common }));
-    assert!(matches!(
+    assert_matches!(
         frozen.with(GovernanceRecord::action(vec![resume]).unwrap(), at(NOW)),
         Err(RecordError::Freeze(FreezeError::Quorum { .. }))
-    ));
+    );
 }
 
 #[test]
@@ -196,7 +197,7 @@ fn people_suspend_a_stolen_guardian_then_lift_all_it_did_and_remove_it() {
     let full = (0..RESTRICTION_QUOTA.restrictions)
         .fold(book(&text), |book, n| book.with_restriction(&deny(n), at(NOW)).unwrap());
     let one_more = full.with_restriction(&deny(RESTRICTION_QUOTA.restrictions), at(NOW));
-    assert!(matches!(one_more, Err(RestrictionError::Full { .. })));
+    assert_matches!(one_more, Err(RestrictionError::Full { .. }));
     for other in ["svc:other", "erin"] {
         assert!(full.with_restriction(&restriction(LIMIT, other), at(NOW)).is_ok());
     }

@@ -5,7 +5,7 @@ use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{TxKind, U256, keccak256};
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset};
-use quorate_policy::context::SummaryVersion::{V1, V2};
+use quorate_policy::context::SummaryVersion::V1;
 use quorate_policy::evaluate::explanation::explain_as;
 use quorate_policy::evaluate::{Code, Explanation, Facts, Fraction, Verdict};
 use quorate_policy::governance::Installed;
@@ -124,9 +124,11 @@ fn version_2_names_the_network_and_its_coin() {
 #[test]
 fn a_signed_summary_states_its_version() {
     let (policy, signed) = (safe_policy(), coins(DESK, 1));
-    for (version, first_line) in [(V1, "quorate/reading/v1\n"), (V2, "quorate/reading/v2\n")] {
-        let lines = summaries(&policy, &signed).get(version).lines.clone();
-        let reading = NodeSummary::new(2, signed.intent(), *policy.hash(), lines);
+    let Summaries { v1, v2 } = summaries(&policy, &signed);
+    for (summary, first_line) in
+        [(v1.unwrap(), "quorate/reading/v1\n"), (v2, "quorate/reading/v2\n")]
+    {
+        let reading = NodeSummary::new(2, signed.intent(), *policy.hash(), summary.lines);
         assert!(reading.render().starts_with(first_line.as_bytes()));
         assert_eq!(NodeSummary::parse(&reading.render()), Ok(reading));
     }
@@ -222,7 +224,7 @@ fn version_1_does_not_count_for_a_function_that_the_policy_defines() {
     let signed = call(VAULT, "pay(address,uint256)", &[word(DESK), number(7)], 0);
     let both = summaries(&policy, &signed);
     assert!(both.v1.is_none());
-    let v2 = both.get(V1).lines.all();
+    let v2 = both.v2.lines.all();
     assert!(is_approved(&decide(&policy, &signed, v2, v2)));
     let v1 = Summary::v1(policy.document(), signed.intent(), &keys()).unwrap().lines;
     for hiding in [v1.all(), v1.details()] {

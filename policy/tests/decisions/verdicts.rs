@@ -1,5 +1,7 @@
 //! The details that a verdict carries.
 
+use std::assert_matches;
+
 use quorate_policy::amount::Amount;
 use quorate_policy::conflict::ConflictKey;
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
@@ -85,7 +87,7 @@ fn an_approved_verdict_has_the_wallets_derivation_path() {
     let payment = psbt::Case::new(Scheme::Ecdsa);
     let intent = submit(Intent { chain, ..intent_of(payment.maps(2).write(), "svc:payout") });
     let verdict = Case::new(&policy).decide_with(&payment.keys, &intent, &[]);
-    assert!(matches!(verdict, Verdict::Approved(approved) if approved.path() == [3]));
+    assert_matches!(verdict, Verdict::Approved(approved) if approved.path() == [3]);
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Nonces, new token accounts, Token-2022, stakes and sponsors, as web3.js and spl-token build
 //! them: see `data/solana/README.md`.
 
+use std::assert_matches;
+
 use quorate_policy::chain::Address;
 use quorate_policy::solana::build::{self, Instruction, NONCE_ACCOUNT_LAMPORTS, TokenTransfer};
 use quorate_policy::solana::{
@@ -186,7 +188,7 @@ fn a104_new_accounts_leave_room_for_everything_else() {
         let message = longest.unwrap();
         match decode(&message, wallet.solana().unwrap()) {
             Ok(transaction) => approval_of(&message, &transaction.rendering),
-            Err(refusal) => assert!(matches!(refusal, SolanaRefusal::TooManyTransfers { .. })),
+            Err(refusal) => assert_matches!(refusal, SolanaRefusal::TooManyTransfers { .. }),
         }
     }
 }

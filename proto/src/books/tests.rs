@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::{page::BooksPage, *};
@@ -27,7 +29,7 @@ fn a_newer_page_is_read_unless_its_version_differs() {
     assert_eq!((row.kind, row.wallet_id(), row.child()), (RowKind::Unknown, "hot", Some(7)));
     assert!(!row.is_creditable());
     assert_eq!(BooksPage::decode(br#"{"version":3}"#), Err(PageError::Version(3)));
-    assert!(matches!(BooksPage::decode(br#"{"version":1}"#), Err(PageError::Malformed(_))));
+    assert_matches!(BooksPage::decode(br#"{"version":1}"#), Err(PageError::Malformed(_)));
     assert_eq!(BooksPage::decode(&vec![b' '; MAX_PAGE_BYTES * 2]), Err(PageError::TooLarge));
 }
 

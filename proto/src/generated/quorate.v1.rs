@@ -4886,9 +4886,6 @@ pub struct ReadingAnswer {
     /// absent if the node has none; its log says why
     #[prost(message, optional, tag = "1")]
     pub reading: ::core::option::Option<SignedReading>,
-    /// every coordinator of the node's cluster file had this service when it was last reached
-    #[prost(bool, tag = "2")]
-    pub all_coordinators_read: bool,
 }
 /// Generated client implementations.
 pub mod readings_client {

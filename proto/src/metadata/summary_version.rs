@@ -1,28 +1,21 @@
-//! The gRPC metadata that marks version 2 of transaction summaries. Release 0.1.7 takes a call or a
-//! response without it for version 1.
+//! The gRPC metadata that marks a node's stream of transaction summaries as version 2. A stream
+//! without it has version 1, which nodes of 0.2.0 also offer.
 //!
 //! A transaction summary is the text that a node derives from a transaction and signs, for
 //! approvers to read.
 
-use quorate_policy::context::SummaryVersion;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 const KEY: &str = "quorate-summary-version";
 const V2: &str = "2";
 
-/// Marks a call or a response with a version. Version 1 has no mark.
-pub fn set(metadata: &mut MetadataMap, version: SummaryVersion) {
-    if version == SummaryVersion::V2 {
-        metadata.insert(KEY, MetadataValue::from_static(V2));
-    }
+/// Marks a stream as version 2.
+pub fn mark(metadata: &mut MetadataMap) {
+    metadata.insert(KEY, MetadataValue::from_static(V2));
 }
 
-/// Returns the version that a call or a response is marked with.
+/// Returns whether a stream is marked as version 2.
 #[must_use]
-pub fn get(metadata: &MetadataMap) -> SummaryVersion {
-    if metadata.get(KEY).is_some_and(|value| value == V2) {
-        SummaryVersion::V2
-    } else {
-        SummaryVersion::V1
-    }
+pub fn is_marked(metadata: &MetadataMap) -> bool {
+    metadata.get(KEY).is_some_and(|value| value == V2)
 }

@@ -1,5 +1,5 @@
 //! Tests of which certificates are accepted.
-use std::{os::unix::fs::PermissionsExt as _, process::Stdio, time::Duration};
+use std::{assert_matches, os::unix::fs::PermissionsExt as _, process::Stdio, time::Duration};
 
 use proto::{
     channel::{
@@ -201,7 +201,7 @@ async fn dialler_reports_file_and_connection_errors() {
     let mut target = server.target(pki.member("node", Role::Node(1)).0);
     target.addr = "127.0.0.1:1".to_owned();
     let error = dial::connect(target.clone()).await.unwrap_err();
-    assert!(matches!(error, DialError::Connect { .. }), "{error:?}");
+    assert_matches!(error, DialError::Connect { .. });
     // The listener never responds.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     target.addr = silent.local_addr().unwrap().to_string();
@@ -217,7 +217,7 @@ async fn a72_plain_http2_is_refused() {
     let mut events = server.monitor.events();
     let plain = Endpoint::from_shared(format!("http://{}", server.addr)).unwrap().connect_lazy();
     assert!(ask(plain).await.is_err());
-    assert!(matches!(refusal(&mut events).await, HandshakeRefusal::Tls(_)));
+    assert_matches!(refusal(&mut events).await, HandshakeRefusal::Tls(_));
     assert!(server.seen.lock().unwrap().is_empty());
 }
 
@@ -268,7 +268,7 @@ async fn a72_tls_12_is_refused_and_another_implementation_of_tls_13_is_not() {
         return;
     };
     assert!(!admitted, "{said}");
-    assert!(matches!(refusal(&mut events).await, HandshakeRefusal::Tls(_)));
+    assert_matches!(refusal(&mut events).await, HandshakeRefusal::Tls(_));
     let (admitted, said) = openssl(&files, &server, &["-tls1_3"]).await.unwrap();
     assert!(admitted && said.contains("TLSv1.3"), "{said}");
 }
@@ -299,18 +299,15 @@ async fn a72_a_server_that_is_not_the_coordinator_asked_for_is_refused() {
     let mut target = server.target(node.clone());
     target.server_name = "elsewhere.test".to_owned();
     let error = dial::connect(target).await.unwrap_err();
-    assert!(
-        matches!(&error, DialError::Refused { why: HandshakeRefusal::Certificate(text), .. } if text.contains("not valid for name")),
-        "{error:?}"
+    assert_matches!(
+        &error,
+        DialError::Refused { why: HandshakeRefusal::Certificate(text), .. } if text.contains("not valid for name")
     );
     // The client trusts another CA, so the pin alone is not enough.
     let other = Pki::new();
     let error =
         dial::connect(server.target(other.member("node", Role::Node(1)).0)).await.unwrap_err();
-    assert!(
-        matches!(error, DialError::Refused { why: HandshakeRefusal::Certificate(_), .. }),
-        "{error:?}"
-    );
+    assert_matches!(error, DialError::Refused { why: HandshakeRefusal::Certificate(_), .. });
 }
 
 #[tokio::test]
@@ -361,15 +358,15 @@ async fn a72_unsafe_or_unusable_files_are_refused_at_startup() {
     assert_eq!(start(with_crl("none", b"")).await, empty);
     assert_eq!(start(with_crl("text", b"nothing to see here")).await, empty);
     let expired = crl(now() - 600, now() - 5);
-    assert!(matches!(
+    assert_matches!(
         start(with_crl("old", expired.as_bytes())).await,
         Err(ConfigError::CrlExpired { next_update }) if next_update < now()
-    ));
+    );
     let future = crl(now() + 600, now() + 1200);
-    assert!(matches!(
+    assert_matches!(
         start(with_crl("early", future.as_bytes())).await,
         Err(ConfigError::CrlNotYetValid { .. })
-    ));
+    );
     let foreign = Pki::new().ca.crl(&[], 9, month()).unwrap();
     assert_eq!(start(with_crl("foreign", foreign.as_bytes())).await, Err(ConfigError::CrlForeign));
     // Two CAs but one list: the second CA's certificates could not be checked.
@@ -385,10 +382,10 @@ async fn a72_unsafe_or_unusable_files_are_refused_at_startup() {
     let abroad = Pki::new();
     let outsider = abroad.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
     let files = pki.files("outsider", &outsider);
-    assert!(matches!(start(files).await, Err(ConfigError::CertificateRefused(_))));
+    assert_matches!(start(files).await, Err(ConfigError::CertificateRefused(_)));
     let revoking = pki.ca.crl(&[issued.leaf.serial], 2, month()).unwrap();
     let files = with_crl("revoking", revoking.as_bytes());
-    assert!(matches!(start(files).await, Err(ConfigError::CertificateRefused(_))));
+    assert_matches!(start(files).await, Err(ConfigError::CertificateRefused(_)));
     // A certificate for another end of the channel.
     let (node, _) = pki.member("node", Role::Node(1));
     let found = Role::Node(1);
@@ -400,14 +397,14 @@ async fn a72_unsafe_or_unusable_files_are_refused_at_startup() {
     assert_eq!(start(exposed).await, Err(ConfigError::KeyExposed { mode: 0o644 }));
     // A file that is not there.
     let files = Files { crl: pki.path("absent"), ..good };
-    assert!(matches!(
+    assert_matches!(
         start(files).await,
         Err(ConfigError::Unreadable {
             file: FileKind::Crl,
             kind: std::io::ErrorKind::NotFound,
             ..
         })
-    ));
+    );
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Tests of resource exhaustion by a malicious client.
 use std::{
+    assert_matches,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -41,7 +42,7 @@ async fn a75_a_handshake_that_stalls_times_out() {
     assert_eq!(refusal(&mut events).await, HandshakeRefusal::Deadline);
     let mut end = [0; 16];
     let closed = timeout(WAIT_TIMEOUT, silent.read(&mut end)).await.unwrap();
-    assert!(matches!(closed, Ok(0) | Err(_)));
+    assert_matches!(closed, Ok(0) | Err(_));
     assert!(start.elapsed() >= limit);
 }
 
@@ -70,7 +71,7 @@ async fn a75_a_thousand_half_open_connections_are_bounded_and_members_still_get_
             let mut oldest = open.remove(0);
             let mut end = [0; 1];
             let closed = timeout(WAIT_TIMEOUT, oldest.read(&mut end)).await.unwrap();
-            assert!(matches!(closed, Ok(0) | Err(_)));
+            assert_matches!(closed, Ok(0) | Err(_));
         }
     }
     assert_eq!(evicted, 1000 - most);
@@ -213,7 +214,7 @@ async fn a74_noise_on_the_port_leaves_a_members_link_alone() {
         outsider.write_all(bytes).await.unwrap();
         outsider.shutdown().await.unwrap();
         let why = refusal(&mut events).await;
-        assert!(matches!(why, HandshakeRefusal::Tls(_) | HandshakeRefusal::Io(_)), "{why:?}");
+        assert_matches!(why, HandshakeRefusal::Tls(_) | HandshakeRefusal::Io(_));
         assert_eq!(super::fixture::ask(channel.clone()).await, Ok("node/1".to_owned()));
     }
     assert_eq!(server.monitor.peers().len(), 1);

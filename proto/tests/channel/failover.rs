@@ -1,4 +1,5 @@
 //! Tests of failover between several coordinators on one channel.
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -68,11 +69,11 @@ async fn error_lists_every_failed_address() {
     let rejected = dial::connect(target.clone()).await.unwrap_err();
     let DialError::Refused { addr, why } = &rejected else { panic!("{rejected:?}") };
     assert_eq!(*addr, target.addr);
-    assert!(matches!(why, HandshakeRefusal::Tls(_)), "{why:?}");
+    assert_matches!(why, HandshakeRefusal::Tls(_));
 
     target.addr = format!("{away},{}", other.addr);
     let mixed = dial::connect(target).await.unwrap_err();
-    assert!(matches!(mixed, DialError::Transport(_)), "{mixed:?}");
+    assert_matches!(mixed, DialError::Transport(_));
     for (error, parts) in [
         (rejected, [format!("{} failed", one.addr), format!("{} failed", other.addr)]),
         (mixed, [format!("{away}: connection refused"), format!("{} failed", other.addr)]),

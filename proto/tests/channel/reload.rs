@@ -1,5 +1,6 @@
 //! Files that change while connections are open.
 use std::{
+    assert_matches,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -103,8 +104,9 @@ async fn a72_a_node_revoked_while_connected_loses_its_connection_and_nobody_else
     })
     .await;
     assert_eq!((peer.role, peer.serial), (Role::Node(1), issued.leaf.serial));
-    assert!(
-        matches!(why, Closed::NoLongerAdmitted(HandshakeRefusal::Certificate(text)) if text.contains("Revoked"))
+    assert_matches!(
+        why,
+        Closed::NoLongerAdmitted(HandshakeRefusal::Certificate(text)) if text.contains("Revoked")
     );
     assert!(two.works().await);
     assert_eq!(server.monitor.peers().len(), 1);
@@ -207,10 +209,7 @@ async fn a72_an_expired_revocation_list_admits_nobody_and_closes_what_is_open() 
     .await;
     assert!(ask_with(&server, client).await.is_err());
     let why = refusal(&mut events).await;
-    assert!(
-        matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("expired")),
-        "{why:?}"
-    );
+    assert_matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("expired"));
     // A new list repairs it without a restart.
     pki.publish(&[], 3);
     event(&mut events, replaced(ConfigSection::Trust)).await;
@@ -247,10 +246,7 @@ async fn a72_a_bad_revocation_list_leaves_the_good_one_in_force() {
         assert!(link.works().await);
         assert!(ask_with(&server, client.clone()).await.is_err());
         let why = refusal(&mut events).await;
-        assert!(
-            matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("Revoked")),
-            "{why:?}"
-        );
+        assert_matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("Revoked"));
     }
     std::fs::remove_file(pki.path("crl.pem")).unwrap();
     let (part, error) = event(&mut events, kept).await;
@@ -343,10 +339,7 @@ async fn a_replaced_certificate_of_another_role_or_authority_is_not_used() {
     if last.1 == ConfigError::KeyMismatch {
         last = event(&mut events, kept).await;
     }
-    assert!(
-        matches!(last, (Some(ConfigSection::Credential), ConfigError::Identity(_))),
-        "{last:?}"
-    );
+    assert_matches!(last, (Some(ConfigSection::Credential), ConfigError::Identity(_)));
     assert_eq!(server.ask(node).await, Ok("node/1".to_owned()));
 }
 

@@ -1,5 +1,7 @@
 //! Tests of the clock with synthetic samples.
 
+use std::assert_matches;
+
 use super::*;
 
 const HOUR: u64 = 3_600_000;
@@ -51,7 +53,7 @@ fn a90_large_backward_step_is_a_fault_and_small_one_is_waited_out() {
         Some(clock.mark()),
         at(10 * HOUR - 48 * HOUR / 10, 30),
     );
-    assert!(matches!(again.now(at(5 * HOUR, 30)), Err(ClockFault::Backward { .. })));
+    assert_matches!(again.now(at(5 * HOUR, 30)), Err(ClockFault::Backward { .. }));
 }
 
 #[test]
@@ -62,7 +64,7 @@ fn a90_forward_jump_is_a_fault_until_that_much_time_has_passed() {
     // A restart of the process under the same kernel sees the same jump.
     let mut again =
         Clock::resume(ClockLimits::default(), Some(clock.mark()), at(148 * HOUR, 2_000));
-    assert!(matches!(again.now(at(148 * HOUR, 2_000)), Err(ClockFault::Forward { .. })));
+    assert_matches!(again.now(at(148 * HOUR, 2_000)), Err(ClockFault::Forward { .. }));
     // Once corrected, the clock is accepted again.
     assert_eq!(clock.now(at(100 * HOUR + 5_000, 5_000)).unwrap().witnessed_ms, 100 * HOUR + 5_000);
     // If left wrong, it is accepted once real time reaches the claimed time. Only elapsed time is
@@ -84,7 +86,7 @@ fn a90_many_small_jumps_add_up_and_never_count_as_witnessed() {
             break;
         }
     }
-    assert!(matches!(last, Err(ClockFault::Forward { .. })), "{last:?}");
+    assert_matches!(last, Err(ClockFault::Forward { .. }));
     assert!(clock.mark().witnessed_ms <= 100 * HOUR + 10);
     assert!(clock.mark().certain_ms <= 100 * HOUR + 10);
 }
@@ -101,7 +103,7 @@ fn a90_reboot_counts_no_witnessed_time() {
     assert_eq!(now.witnessed(149 * HOUR), 101 * HOUR);
     // A wall clock that was set back across the reboot is rejected.
     let mut back = Clock::resume(ClockLimits::default(), stored, rebooted(53 * HOUR, 10));
-    assert!(matches!(back.now(rebooted(53 * HOUR, 20)), Err(ClockFault::Backward { .. })));
+    assert_matches!(back.now(rebooted(53 * HOUR, 20)), Err(ClockFault::Backward { .. }));
 }
 
 #[test]
@@ -130,7 +132,7 @@ fn forward_step_is_allowed_shortly_after_boot() {
     assert_eq!(now.witnessed_ms, 100 * HOUR + 9 * SECOND);
     // After the grace period a forward step is a fault.
     let late = clock.now(rebooted(300 * HOUR, 11 * 60 * SECOND));
-    assert!(matches!(late, Err(ClockFault::Forward { .. })));
+    assert_matches!(late, Err(ClockFault::Forward { .. }));
 }
 
 #[test]

@@ -38,9 +38,6 @@ use super::{
     stream::{Closable, MAX_FRAME, buffered},
 };
 
-/// Operators filter logs by this name.
-const LOG_TARGET: &str = "proto::channel::acceptor";
-
 /// The pause after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -259,7 +256,7 @@ async fn listen(
                     pending.0.push_back((addr, task));
                 }
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, %error, "failed to accept a connection; will retry");
+                    tracing::warn!(%error, "failed to accept a connection; will retry");
                     sleep(ACCEPT_PAUSE).await;
                 }
             },
@@ -348,7 +345,7 @@ async fn watch(mut files: Reloader, shared: Arc<Shared>) {
         });
         let Ok((back, changed)) = polled.await else {
             // This happens only on a panic or at runtime shutdown, and neither is recoverable here.
-            tracing::error!(target: LOG_TARGET,
+            tracing::error!(
                 "the TLS file watcher stopped; changes will not be reloaded until a restart"
             );
             return;

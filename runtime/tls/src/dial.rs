@@ -37,9 +37,6 @@ use super::{
 };
 use quorate_io::tcp::connect_any;
 
-/// Operators filter logs by this name.
-const LOG_TARGET: &str = "proto::channel::dial";
-
 /// The coordinator to connect to, and how to authenticate it.
 #[derive(Clone, Debug)]
 pub struct Target {
@@ -343,7 +340,7 @@ impl CertificateWatcher {
             }
 
             if let Err(error) = self.verify() {
-                tracing::warn!(target: LOG_TARGET, addr = self.target.addr, %error, "connection to the coordinator closed");
+                tracing::warn!(addr = self.target.addr, %error, "connection to the coordinator closed");
                 close.cancel();
                 return;
             }

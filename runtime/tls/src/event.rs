@@ -9,9 +9,6 @@ use tokio::sync::broadcast;
 pub use self::details::{ConfigSection, HandshakeRefusal};
 use super::{config::ConfigError, identity::Peer};
 
-/// Operators filter logs by this name.
-const LOG_TARGET: &str = "proto::channel::event";
-
 /// The number of events that a subscriber may lag before it loses the oldest.
 const BACKLOG: usize = 256;
 
@@ -74,19 +71,19 @@ impl Events {
     pub(crate) fn emit(&self, event: Event) {
         match &event {
             Event::ConnectionClosed { peer, why } => {
-                tracing::warn!(target: LOG_TARGET, role = %peer.role, pin = %peer.pin, serial = %peer.serial, ?why, "connection closed");
+                tracing::warn!(role = %peer.role, pin = %peer.pin, serial = %peer.serial, ?why, "connection closed");
             }
             Event::FilesKept { part, error } => {
-                tracing::error!(target: LOG_TARGET, ?part, %error, "new tls files are not usable; the previous ones stay in use");
+                tracing::error!(?part, %error, "new tls files are not usable; the previous ones stay in use");
             }
             Event::FilesReplaced(part) => {
-                tracing::info!(target: LOG_TARGET, ?part, "new tls files in use");
+                tracing::info!(?part, "new tls files in use");
             }
             Event::Refused { addr, why } => {
-                tracing::debug!(target: LOG_TARGET, %addr, ?why, "connection refused");
+                tracing::debug!(%addr, ?why, "connection refused");
             }
             Event::TrustExpired { next_update } => {
-                tracing::error!(target: LOG_TARGET,
+                tracing::error!(
                     next_update,
                     "the revocation list expired; all connections are rejected until a new one is published"
                 );

@@ -344,6 +344,8 @@ pub struct Peer {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -363,7 +365,7 @@ mod tests {
             "node/1/",
             "client/",
         ] {
-            assert!(matches!(text.parse::<Role>(), Err(IdentityError::Malformed(_))), "{text}");
+            assert_matches!(text.parse::<Role>(), Err(IdentityError::Malformed(_)), "{text}");
         }
     }
 

@@ -407,6 +407,8 @@ impl Authority {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const NOW: u64 = 1_790_000_000;
@@ -454,7 +456,7 @@ mod tests {
         assert!(Revocations::read(&two.concat()).is_ok(), "one list, signed twice");
         let contradiction = [two[0].as_str(), &lists[1]].concat();
         for bad in ["", "nothing", ca.cert_pem(), &contradiction] {
-            assert!(matches!(Revocations::read(bad), Err(PkiError::List(_))));
+            assert_matches!(Revocations::read(bad), Err(PkiError::List(_)));
         }
     }
 
@@ -465,7 +467,7 @@ mod tests {
         assert_eq!(again.key_pem(), ca.key_pem());
         let other = authority();
         let mixed = Authority::from_pem(&demo(), ca.cert_pem(), &other.key_pem());
-        assert!(matches!(mixed, Err(PkiError::Authority(_))));
+        assert_matches!(mixed, Err(PkiError::Authority(_)));
         let issued = ca.issue(Role::Client, &[], Validity::days(NOW, 1)).unwrap();
         for (text, key) in
             [(format!("{ca:?}"), ca.key_pem()), (format!("{issued:?}"), issued.key_pem)]

@@ -45,7 +45,11 @@ fn chain(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// Parses a log filter.
+/// The name of each service in a log filter, with the start of the names of its other crates.
+const SERVICE_CRATES: [(&str, &str); 2] =
+    [("signer_node", "quorate_node_"), ("coordinator", "quorate_coordinator_")];
+
+/// Parses a log filter. The name of a service selects all of its crates.
 ///
 /// # Errors
 /// The filter is invalid, or is a single word that is not a level and would suppress all of the
@@ -62,7 +66,13 @@ pub fn log_filter(text: &str) -> Result<Targets, Fail> {
     if is_word && text.parse::<LevelFilter>().is_err() && text != "coordinator" {
         return Err(wrong("not a log level, so nothing would be logged"));
     }
-    Ok(filter)
+
+    let other_crates = filter.iter().filter_map(|(target, level)| {
+        let (_, prefix) = SERVICE_CRATES.iter().find(|(service, _)| *service == target)?;
+        Some((*prefix, level))
+    });
+    let other_crates = Vec::from_iter(other_crates);
+    Ok(filter.with_targets(other_crates))
 }
 
 /// Starts JSON logging to standard error.
@@ -126,6 +136,25 @@ pub fn is_permanent_clock_fault(fault: &ClockFault) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_name_of_a_service_selects_all_of_its_crates() {
+        let node = ["signer_node::engine", "quorate_node_state::keyring", module_path!()];
+        let coordinator = [
+            "coordinator::server",
+            "quorate_coordinator_engine::signing",
+            "quorate_coordinator_store::failure",
+            "quorate_coordinator_web::console",
+        ];
+        for (service, own, others) in
+            [("signer_node", &node[..], &coordinator[..]), ("coordinator", &coordinator, &node)]
+        {
+            let filter = log_filter(&format!("info,{service}=debug")).unwrap();
+            let is_selected = |target: &&str| filter.would_enable(target, &tracing::Level::DEBUG);
+            assert!(own.iter().all(is_selected), "{service}");
+            assert!(!others.iter().any(is_selected), "{service}");
+        }
+    }
 
     #[derive(Debug, thiserror::Error)]
     enum StartError {

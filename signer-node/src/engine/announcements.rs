@@ -16,10 +16,9 @@ use quorate_node_state::requests::idempotency::{
     sign_acknowledgement, sign_approval_acknowledgement,
 };
 use quorate_node_state::requests::intents::SeenIntent;
-use quorate_policy::context::SummaryVersion;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::reading::NodeSummary;
-use quorate_policy::reading::summary::{Summaries, Summary};
+use quorate_policy::reading::summary::Summary;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::v1::{Announce, ReadingCall, Receipt as ReceiptFrame, SignedReading, Withdraw};
@@ -152,11 +151,7 @@ impl Announcements {
 
     /// Decodes a request under this node's own policy, and signs the transaction summary. This
     /// stores nothing and authorises nothing.
-    pub(crate) fn summarize(
-        &self,
-        call: &ReadingCall,
-        version: SummaryVersion,
-    ) -> Result<SignedReading, NodeRefusal> {
+    pub(crate) fn summarize(&self, call: &ReadingCall) -> Result<SignedReading, NodeRefusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(NodeRefusal::malformed)?;
         let intent = signed.intent();
         // Cloned, so that no signature waits for the lock while a large batch is decoded.
@@ -171,18 +166,8 @@ impl Announcements {
 
         let wallet = wallet_of(&document, intent)?;
         let keys = PackageKeys(&public);
-        let Summary { transaction, lines } = match version {
-            SummaryVersion::V1 => {
-                let both =
-                    Summaries::new(&document, intent, &keys).map_err(NodeRefusal::malformed)?;
-                both.v1.ok_or_else(|| {
-                    NodeRefusal::malformed("the request has only a version 2 summary")
-                })?
-            }
-            SummaryVersion::V2 => {
-                Summary::v2(&document, intent, &keys).map_err(NodeRefusal::malformed)?
-            }
-        };
+        let Summary { transaction, lines } =
+            Summary::v2(&document, intent, &keys).map_err(NodeRefusal::malformed)?;
 
         let local = &self.local;
         let summary = NodeSummary::new(local.index.get(), intent, policy, lines);

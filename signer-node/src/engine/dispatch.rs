@@ -34,9 +34,6 @@ use crate::engine::recovery::wire::HISTORY;
 use crate::engine::revert::{CHECKPOINTS, Precondition};
 use crate::engine::wiring::Components;
 
-/// The target by which released log filters select these events.
-const LOG_TARGET: &str = "signer_node::engine";
-
 /// The data of a call that is needed once it has been handled.
 struct OpenCall {
     call_id: u64,
@@ -197,7 +194,7 @@ impl Components {
         let outcome = self.revert.check(call.precondition).and(outcome);
         self.metrics.end_call(call.begun, outcome.as_ref().err());
         let answer = outcome.unwrap_or_else(|refusal| {
-            tracing::info!(target: LOG_TARGET, call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
+            tracing::info!(call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
             self.audit.note_refusal(&call.summary, &refusal);
             Some(refusal.into())
         });
@@ -390,13 +387,13 @@ impl Components {
             Some(&MARKERS) => match MarkerMessage::decode(message) {
                 Ok(marker) => self.state.lock().on_marker(from, marker),
                 Err(error) => {
-                    tracing::debug!(target: LOG_TARGET, peer = %from, %error, "a peer's message was dropped");
+                    tracing::debug!(peer = %from, %error, "a peer's message was dropped");
                 }
             },
             Some(&CHECKPOINTS) => self.revert.on_message(from, message),
             Some(&VERSIONS) => self.dialer.on_versions(from, message),
             kind => {
-                tracing::debug!(target: LOG_TARGET, peer = %from, ?kind, "dropped a peer message of an unknown kind");
+                tracing::debug!(peer = %from, ?kind, "dropped a peer message of an unknown kind");
             }
         }
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use quorate_core::id::NodeId;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_node_state::requests::sync::wire::{KeyPage, ReceivedQuery};
+use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery};
 use quorate_node_state::requests::sync::{KeyBindings, decode_bindings, merge_keys};
 
 use crate::engine::dialer::Dialer;
@@ -63,14 +63,14 @@ impl IdempotencySync {
 
     /// Sends a peer one page of this node's idempotency keys.
     fn send_page(&self, to: NodeId, message: &[u8]) -> Result<(), NodeRefusal> {
-        let query = ReceivedQuery::decode(message).map_err(NodeRefusal::malformed)?;
+        let query = KeyQuery::decode(message).map_err(NodeRefusal::malformed)?;
         // Read before the page, so that the claim covers it.
         let knows_all_keys = {
             let mut state = self.state.lock();
             let now = state.now()?;
             state.knows_all_keys(now)
         };
-        let page = self.state.store().page(Table::Names, query.bucket())?;
+        let page = self.state.store().page(Table::Names, query.bucket)?;
         self.peers.send_to_peer(&to, &query.answer(page, knows_all_keys));
         Ok(())
     }

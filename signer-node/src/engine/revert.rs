@@ -220,9 +220,9 @@ impl RevertGuard {
         Some([[CHECKPOINTS, ANSWER].as_slice(), text.as_bytes()].concat())
     }
 
-    /// Counts a peer that announces its versions without having sent a query. It runs 0.1.7 or
-    /// keeps no audit log, and so has no checkpoint to show. No relay can remove a query from a
-    /// session and deliver the message after it.
+    /// Counts a peer that announces its versions without having sent a query. It keeps no audit
+    /// log, and so has no checkpoint to show. No relay can remove a query from a session and
+    /// deliver the message after it.
     pub(crate) fn on_versions(&self, from: NodeId) {
         if !self.answers.borrow().queried_by.contains(&from) {
             self.count_answer(from);

@@ -35,9 +35,6 @@ use crate::identity::LocalNode;
 use crate::refusal::NodeRefusal;
 use crate::time::WallTime;
 
-/// The target by which released log filters select these events.
-const LOG_TARGET: &str = "signer_node::engine::state::keyring";
-
 /// An owning handle to an active share and its nonces.
 ///
 /// `S` is the node's type for them. It has no trait bounds here, so the state can only keep,
@@ -341,7 +338,7 @@ fn check_same_sharing(
     if let Some(requested) = requested.filter(|requested| !requested.id.is_empty())
         && requested.id.as_ref() != public.sharing().as_bytes().as_slice()
     {
-        tracing::error!(target: LOG_TARGET, key = %public.key_id(), "alert: two sharings with the same epoch and attempt are known in this cluster");
+        tracing::error!(key = %public.key_id(), "alert: two sharings with the same epoch and attempt are known in this cluster");
         return refuse(
             FailureCode::SecurityAbort,
             "this node knows another sharing of that epoch and attempt",

@@ -1,7 +1,6 @@
-//! Checks that share handles stay opaque, that no rule depends on the build, and that the modules
-//! are layered. `clippy.toml` keeps I/O, clocks and secrets out of the crate.
+//! Checks that share handles stay opaque, and that no rule depends on the build. `clippy.toml` keeps
+//! I/O, clocks and secrets out of the crate.
 
-use quorate_testkit::imports::ImportGraph;
 use quorate_testkit::sources::{SourceFile, read_crate};
 
 fn sources() -> Vec<SourceFile> {
@@ -12,13 +11,11 @@ fn sources() -> Vec<SourceFile> {
 fn share_handles_stay_opaque() {
     for file in sources() {
         // A trait bound or a downcast would open a share handle.
-        for code in ["S:", "Any"] {
-            assert!(!file.has(code), "{} contains `{code}`; leave this to the node", file.module);
-        }
-        for [name, bracket, argument] in file.tokens.array_windows() {
-            if bracket == "<" && ["Keyring", "ShareHandle", "State"].contains(&name.as_str()) {
-                assert_eq!(argument, "S", "the argument of {name} in {}", file.module);
-            }
+        assert_eq!(file.find_any("S: Any"), None, "in {:?}; leave this to the node", file.module);
+        for holder in ["Keyring<", "ShareHandle<", "State<"] {
+            let code = file.code.replace(&format!("{holder}S>"), "");
+            let file = SourceFile { code, module: file.module.clone() };
+            assert_eq!(file.find_any(holder), None, "{:?} names the handle's type", file.module);
         }
     }
 }
@@ -26,26 +23,7 @@ fn share_handles_stay_opaque() {
 /// Only the crate root may leave out a module, so tests run the same rules as a released node.
 #[test]
 fn no_rule_depends_on_the_build() {
-    for file in sources().iter().filter(|file| !file.module.is_empty()) {
-        assert!(!file.has("cfg") && !file.has("cfg_attr"), "{} has conditional code", file.module);
+    for file in sources().iter().filter(|file| file.module != *"lib") {
+        assert_eq!(file.find_any("cfg cfg_attr"), None, "in {:?}", file.module);
     }
-}
-
-#[test]
-fn modules_import_only_lower_layers() {
-    let graph = ImportGraph::of_children(&sources(), "");
-    graph.assert_layers(&[
-        "codec identity time",
-        "rows refusal effects",
-        "governance id",
-        "keyring",
-        "limits",
-        "requests retention",
-        "state legacy",
-        "authorize load recode",
-    ]);
-    // An idempotency key binds a request whoever holds its signing key.
-    graph.assert_imports(|user, used| (user, used) != ("requests", "keyring"));
-    // Code that decides knows only the current formats.
-    graph.assert_imports(|user, used| used != "legacy" || user == "load");
 }

@@ -74,7 +74,8 @@ async fn nodes_pay_listed_recipients_and_a_returning_node_catches_up() {
     cluster.advance(2 * HOUR);
     cluster.sign(&[0, 1], &payment(&cluster, place(2), 2), &[]).await.unwrap();
     let signed_intent = payment(&cluster, place(1), 3).encode().into();
-    let summary = cluster.engine(0).read(&v1::ReadingCall { signed_intent, key: None }).unwrap();
+    let summary =
+        cluster.engine(0).summarize(&v1::ReadingCall { signed_intent, key: None }).unwrap();
     assert!(summary.text.contains(&hex::encode("Société")), "{}", summary.text);
     // Only one node is told of the removal.
     cluster.call(0, signed(&cluster, &AddressRecord::Removal(removal), &["erin"])).await.unwrap();

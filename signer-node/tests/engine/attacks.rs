@@ -1,6 +1,8 @@
 //! Attacks by a hostile coordinator, a backup thief or a curious operator, numbered as in the
 //! attack catalogue.
 
+use std::assert_matches;
+
 use quorate_core::frost::wire;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::statement::{Signature, SignedStatement};
@@ -59,7 +61,7 @@ async fn a30_a_restored_store_brings_back_no_nonces() {
     assert_eq!(cluster.engine(0).status().ledger_entries, 0);
     assert_eq!(code(cluster.share(0, &request).await), FailureCode::Stale);
     // A clone beside the running node does not start at all.
-    assert!(matches!(cluster.open(0), Err(OpenError::Store(StoreError::Busy(_)))));
+    assert_matches!(cluster.open(0), Err(OpenError::Store(StoreError::Busy(_))));
 }
 
 #[tokio::test]
@@ -206,7 +208,7 @@ async fn a71_a_node_starts_only_under_its_own_index() {
         std::fs::copy(cluster.dir.path().join(name), cluster.home(1).join(name)).unwrap();
     }
     let error = cluster.start(1).await.unwrap_err();
-    assert!(matches!(error, OpenError::Store(StoreError::Seal(_))), "{error}");
+    assert_matches!(error, OpenError::Store(StoreError::Seal(_)));
 }
 
 #[tokio::test]
@@ -336,7 +338,7 @@ async fn a91_an_approval_is_for_exactly_one_thing() {
             continue;
         };
         let refused = cluster.sign(&[0, 1], &signed, &[changed]).await;
-        assert!(matches!(code(refused), FailureCode::NotYet | FailureCode::Denied), "byte {at}");
+        assert_matches!(code(refused), FailureCode::NotYet | FailureCode::Denied, "byte {at}");
     }
     let raw = signed.intent().raw_tx.clone();
     for at in (0..raw.len()).step_by(5) {
@@ -344,8 +346,9 @@ async fn a91_an_approval_is_for_exactly_one_thing() {
         intent.raw_tx[at] ^= 1;
         let changed = SignedIntent::sign(intent, &key("svc:payout")).unwrap();
         let refused = cluster.sign(&[0, 1], &changed, core::slice::from_ref(&approval)).await;
-        assert!(
-            matches!(code(refused), FailureCode::NotYet | FailureCode::Denied | FailureCode::Limit),
+        assert_matches!(
+            code(refused),
+            FailureCode::NotYet | FailureCode::Denied | FailureCode::Limit,
             "byte {at}"
         );
     }
@@ -506,12 +509,13 @@ async fn a99_wallets_and_keys_are_not_mixed_up() {
         let signed = SignedIntent::sign(intent, &key("svc:payout")).unwrap();
         let request = cluster.request(&[0, 1], &signed, &[]).await;
         let refused = code(cluster.share(0, &request).await);
-        assert!(
-            matches!(refused, FailureCode::Denied | FailureCode::Unknown),
+        assert_matches!(
+            refused,
+            FailureCode::Denied | FailureCode::Unknown,
             "{signed:?} {refused:?}"
         );
         let announced = code(cluster.announce(0, &signed).await);
-        assert!(matches!(announced, FailureCode::Denied | FailureCode::Unknown), "{announced:?}");
+        assert_matches!(announced, FailureCode::Denied | FailureCode::Unknown);
     }
     // A transaction that moves another wallet's money.
     let mut crossed = cluster.intent("cold", place(9), SOL / 10, 2);

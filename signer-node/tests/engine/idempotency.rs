@@ -1,5 +1,7 @@
 //! Idempotency keys at nodes that become quota holders.
 
+use std::assert_matches;
+
 use quorate_proto::v1::{coordinator_frame::Body as Call, node_frame::Body as Answer};
 use quorate_testkit::edit::EditText as _;
 
@@ -70,5 +72,5 @@ async fn a_new_quota_holder_requests_earlier_idempotency_keys_at_once() {
     let signed = cluster.pay(SOL, 1);
     let request = cluster.request(&[1, 2], &signed, &[]).await;
     let share = cluster.call(2, Call::Sign(request)).await;
-    assert!(matches!(share, Ok(Answer::Share(_))), "{share:?}");
+    assert_matches!(share, Ok(Answer::Share(_)));
 }

@@ -1,6 +1,8 @@
 //! Nodes restored from backups: nothing is signed before peers confirm, and no quota is spent
 //! twice.
 
+use std::assert_matches;
+
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
@@ -204,7 +206,7 @@ async fn after_a_total_loss_as_many_backups_as_must_sign_are_enough() {
         let (config, now_ms) = (cluster.config(node), cluster.now());
         for not_lost in [config.index, 9] {
             let refused = restore_without(&config, secrets, &[not_lost].into(), now_ms);
-            assert!(matches!(refused, Err(RestoreError::NotLost(_))));
+            assert_matches!(refused, Err(RestoreError::NotLost(_)));
         }
         restore_without(&config, secrets, &[3].into(), now_ms).unwrap();
         cluster.advance(1);

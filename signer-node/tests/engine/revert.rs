@@ -183,7 +183,7 @@ async fn a_threshold_of_nodes_signs_after_a_crash_also_with_a_peer_that_sends_no
     cluster.announce(NODE, &cluster.pay(SOL / 100, 2)).await.unwrap();
     cluster.pay_with_node(&policy, 2).await.unwrap();
 
-    // Like a node of 0.1.7, one without an audit log sends no query.
+    // A node without an audit log sends no query.
     fs::write(cluster.home(1).join("limits.toml"), "[audit]\nenabled = false\n").unwrap();
     cluster.restart(1).await;
     cluster.restart(NODE).await;

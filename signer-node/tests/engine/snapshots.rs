@@ -4,6 +4,7 @@
 //! as in a snapshot, while another one signs under its identity. The peers and the engine observe
 //! the same as after a revert.
 
+use std::assert_matches;
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
@@ -318,7 +319,7 @@ async fn a79_nonces_end_with_the_generation_that_the_hypervisor_counts() {
     show(vmclock(0, 8));
     assert_eq!(hosted.share(&request).await, Err(FailureCode::Unavailable));
     let refused = hosted.configure(&settings).await;
-    assert!(matches!(refused, Err(OpenError::Clock(ClockFault::Vmclock(ErrorKind::Unsupported)))));
+    assert_matches!(refused, Err(OpenError::Clock(ClockFault::Vmclock(ErrorKind::Unsupported))));
 }
 
 #[tokio::test]
@@ -333,5 +334,5 @@ async fn a79_nonces_end_when_the_kernel_tells_of_a_new_generation_id() {
     assert_eq!(hosted.pay().await, Ok(()));
 
     let refused = hosted.configure("kernel_log = \"missing\"").await;
-    assert!(matches!(refused, Err(OpenError::Clock(ClockFault::KernelLog(ErrorKind::NotFound)))));
+    assert_matches!(refused, Err(OpenError::Clock(ClockFault::KernelLog(ErrorKind::NotFound))));
 }

@@ -1,8 +1,9 @@
 //! A node answers a stop with success only if it is in force.
 
+use prost::Message as _;
 use quorate_policy::statement::{SignedStatement, Statement, Suspend};
 use quorate_proto::v1::{self, FailureCode, coordinator_frame::Body as Call};
-use signer_node::engine::host::answer::{RecordOutcome, decode_answer, encode_submission};
+use signer_node::engine::host::answer::{RecordOutcome, decode_answer};
 use signer_node::host::{DESPITE_SUSPENSION, JUDGED, VOUCHED};
 
 use crate::engine::cluster::*;
@@ -19,7 +20,7 @@ async fn outcomes(
     ending: &str,
     all: &v1::Records,
 ) -> Vec<RecordOutcome> {
-    let answer = hand_in(cluster, node, ending, &encode_submission(all), 0o600).await;
+    let answer = hand_in(cluster, node, ending, &all.encode_to_vec(), 0o600).await;
     decode_answer(&answer).iter().map(|it| it.outcome).collect()
 }
 
@@ -38,7 +39,7 @@ async fn a_lifted_freeze_fails_on_every_path_but_is_accepted_in_an_export() {
         assert_eq!(outcomes(&cluster, 0, ending, &alone(&freeze)).await, [RecordOutcome::Ended]);
     }
     assert_eq!(code(cluster.call(0, Call::Action(freeze.clone())).await), FailureCode::Conflict);
-    let answer = hand_in(&cluster, 0, JUDGED, &encode_submission(&alone(&freeze)), 0o600).await;
+    let answer = hand_in(&cluster, 0, JUDGED, &alone(&freeze).encode_to_vec(), 0o600).await;
     let line = decode_answer(&answer).remove(0).line;
     assert!(line.starts_with("refused: ") && line.contains("sign a new one"), "{line}");
 

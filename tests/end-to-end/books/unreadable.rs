@@ -1,5 +1,7 @@
 //! A deposit whose transaction the only endpoint garbles.
 
+use std::assert_matches;
+
 use quorate_client::books::RowKind;
 use quorate_testkit::edit::EditText as _;
 use serde_json::json;
@@ -34,7 +36,7 @@ async fn an_unreadable_deposit_alerts_and_is_credited_only_once_it_is_readable()
 
     let books = VerifiedRows::reconciled(&deployment.watcher, chain.height().await + 1).await;
     let credits = books.of_kind(RowKind::Deposit);
-    assert!(matches!(credits[..], [("deposits/1", _, 5)]), "{credits:?}");
+    assert_matches!(credits[..], [("deposits/1", _, 5)], "{credits:?}");
     assert_eq!(books.of_kind(RowKind::Unexplained), [("deposits/0", COIN, 7)]);
     let watcher = &mut deployment.services.watcher;
     watcher.until("the alert", async || !watcher.events("transaction-unreadable").is_empty()).await;

@@ -1,5 +1,6 @@
 //! The pins file and the Rust client give only what a threshold of nodes confirm.
 
+use std::assert_matches;
 use std::fs;
 
 use quorate_client::{Client, Error, Options};
@@ -46,8 +47,8 @@ async fn pins_and_wallets_need_the_confirmation_of_the_nodes() {
         assert_eq!(fs::read(root.join("pins.json")).expect("the pins"), file);
 
         let client = Client::connect(&options).await.expect("a client");
-        assert!(matches!(client.wallet(WALLET).await, Err(Error::Retry(_))));
-        assert!(matches!(client.wallets().await, Err(Error::Retry(_))));
-        assert!(matches!(client.deposit_addresses(WALLET).await, Err(Error::Retry(_))));
+        assert_matches!(client.wallet(WALLET).await, Err(Error::Retry(_)));
+        assert_matches!(client.wallets().await, Err(Error::Retry(_)));
+        assert_matches!(client.deposit_addresses(WALLET).await, Err(Error::Retry(_)));
     }
 }

@@ -9,7 +9,6 @@ use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_demo::local::LocalCluster;
 use quorate_founding::sample;
 use quorate_policy::{
-    context::SummaryVersion,
     document::PolicyHash,
     reading::NodeSummary,
     statement::{PolicyConsent, Statement},
@@ -62,7 +61,7 @@ pub(crate) async fn install_first(cluster: &LocalCluster, text: &str) {
 
 /// Takes the place of the stopped node 3 until the set is dropped.
 pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
-    let identity = Arc::new(identity(cluster, &with_copied_store(cluster, "identity")));
+    let identity = identity(cluster, &with_copied_store(cluster, "identity"));
     let config = with_copied_store(cluster, "faulty");
     // With node 3's audit log, the engine would wait for peer sessions, which it does not have.
     std::fs::remove_dir_all(config.store.with_file_name("audit")).expect("removed");
@@ -71,25 +70,22 @@ pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
     let engine = engine.expect("the node");
     let channel = dial(cluster, 3).await;
     let mut tasks = JoinSet::new();
-    for version in [SummaryVersion::V1, SummaryVersion::V2] {
-        let (answers, outgoing) = mpsc::channel(1);
-        let mut request = tonic::Request::new(ReceiverStream::new(outgoing));
-        summary_version::set(request.metadata_mut(), version);
-        let calls = NodeReaderClient::new(channel.clone()).offer(request).await;
-        let mut calls = calls.expect("a stream").into_inner();
+    let (answers, outgoing) = mpsc::channel(1);
+    let mut request = tonic::Request::new(ReceiverStream::new(outgoing));
+    summary_version::mark(request.metadata_mut());
+    let calls = NodeReaderClient::new(channel.clone()).offer(request).await;
+    let mut calls = calls.expect("a stream").into_inner();
 
-        let (engine, identity) = (engine.clone(), Arc::clone(&identity));
-        tasks.spawn(async move {
-            while let Ok(Some(call)) = calls.message().await {
-                let honest = engine.read(&call).expect("a reading");
-                if let Some(corrupted) = corrupt(honest, version, &identity) {
-                    let answer =
-                        v1::ReadingAnswer { reading: Some(corrupted), all_coordinators_read: true };
-                    answers.send(answer).await.expect("the stream");
-                }
+    let summarizer = engine.clone();
+    tasks.spawn(async move {
+        while let Ok(Some(call)) = calls.message().await {
+            let honest = summarizer.summarize(&call).expect("a reading");
+            if let Some(corrupted) = corrupt(honest, &identity) {
+                let answer = v1::ReadingAnswer { reading: Some(corrupted) };
+                answers.send(answer).await.expect("the stream");
             }
-        });
-    }
+        }
+    });
     tasks.spawn(link(engine, channel));
     tasks
 }
@@ -113,11 +109,7 @@ async fn dial_with(cluster: &LocalCluster, files: Files) -> Channel {
     connect(target).await.expect("a connection")
 }
 
-fn corrupt(
-    honest: v1::SignedReading,
-    version: SummaryVersion,
-    identity: &IdentityKey,
-) -> Option<v1::SignedReading> {
+fn corrupt(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::SignedReading> {
     let pays = |lamports: u64| honest.text.contains(&format!("transfer {lamports} "));
     let parse = |text: &str| NodeSummary::parse(text.as_bytes()).expect("a reading");
     let mut text = honest.text.replace("to payee", "to another");
@@ -127,12 +119,9 @@ fn corrupt(
     if pays(BAD_SIGNATURE) {
         return Some(v1::SignedReading { text, ..honest });
     }
-    text = match (version, pays(OTHER_VERSION)) {
-        (SummaryVersion::V2, false) | (SummaryVersion::V1, true) => {
-            text.replace("quorate/reading/v1", "quorate/reading/v2")
-        }
-        _ => text.replace("quorate/reading/v2", "quorate/reading/v1"),
-    };
+    if pays(OTHER_VERSION) {
+        text = text.replace("quorate/reading/v2", "quorate/reading/v1");
+    }
     if pays(OTHER_POLICY) {
         text = text.replace(&parse(&text).policy().to_string(), &"0".repeat(64));
     }

@@ -1,5 +1,7 @@
 //! Reviews of a saved cluster state in which only node 3 has sent a summary.
 
+use std::assert_matches;
+
 use prost::Message as _;
 use quorate_client::{Client, Error, Fix, Stop};
 use quorate_policy::document::PolicyHash;
@@ -42,8 +44,7 @@ pub(super) async fn a_lone_dissent_is_weighed(world: &mut TestCluster) {
         client.review_with_readings(id).await.expect("a review").check_agreement()
     };
 
-    let in_version_1 = dissent.replace("quorate/reading/v2", "quorate/reading/v1");
-    let blamed = agreement(state.encode_to_vec(), in_version_1).await;
+    let blamed = agreement(state.encode_to_vec(), dissent.clone()).await;
 
     // A client that cannot parse the policy cannot tell who is wrong.
     let policy = state.policy.as_mut().expect("a policy");
@@ -54,12 +55,10 @@ pub(super) async fn a_lone_dissent_is_weighed(world: &mut TestCluster) {
     let unsure =
         agreement(state.encode_to_vec(), dissent.replace(&known, &later.to_string())).await;
 
-    assert!(
-        matches!(
-            (&blamed, &unsure),
-            (Err(Error::Stop(Stop::Security { culprits, .. })), Err(Error::Fix(Fix::Malformed { .. })))
-                if culprits == &[3]
-        ),
+    assert_matches!(
+        (&blamed, &unsure),
+        (Err(Error::Stop(Stop::Security { culprits, .. })), Err(Error::Fix(Fix::Malformed { .. })))
+            if culprits == &[3],
         "{blamed:?}, {unsure:?}"
     );
 }

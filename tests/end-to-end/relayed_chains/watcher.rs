@@ -1,6 +1,8 @@
 //! The watcher on Bitcoin, Solana and Tron: payments of the cluster raise nothing, and a leaked key
 //! freezes it.
 
+use std::assert_matches;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bitcoin::{
     Amount, OutPoint, Transaction, TxIn, TxOut, Witness,
@@ -71,7 +73,7 @@ fn endpoints_pass_the_check(services: [&LocalRelayer; 2]) {
 async fn refuses_the_next_payment(backend: &Backend, amount: &str, recipient: &str) {
     let next = transfer("old", amount, recipient, "after-theft");
     let result = backend.client.send_transfer(&next, &backend.key).await;
-    assert!(matches!(result, Err(Error::Ask(Ask::Frozen { .. }))), "{result:?}");
+    assert_matches!(result, Err(Error::Ask(Ask::Frozen { .. })));
 }
 
 /// Spends a coin of an address with the leaked key.

@@ -15,7 +15,6 @@ pub mod edit;
 #[cfg(unix)]
 pub mod files;
 pub mod help;
-pub mod imports;
 pub mod postgres;
 pub mod process;
 pub mod serving;

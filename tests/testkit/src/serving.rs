@@ -1,6 +1,7 @@
 //! The table of checks that every program with an HTTP port must pass. TLS needs `openssl`.
 
 use std::{
+    assert_matches,
     fs::{self, File},
     io::{self, Read as _, Write as _},
     net::{SocketAddr, TcpStream},
@@ -140,7 +141,7 @@ impl RunningProgram<'_> {
 
         assert!(self.port.responds(), "{}: no response at the connection limit", self.name);
         let oldest = silent[0].read(&mut [0]);
-        assert!(matches!(oldest, Ok(0)), "{}: the oldest connection got {oldest:?}", self.name);
+        assert_matches!(oldest, Ok(0), "{}: the oldest connection got {oldest:?}", self.name);
     }
 
     fn stops_at(&mut self, signal: &str) {

@@ -7,8 +7,6 @@ use tokio::sync::Mutex;
 use super::node::{BlockId, satoshi};
 use crate::rpc::{Answers, Endpoint, Endpoints, RpcError, reached_by, too_few};
 
-const LOG_TARGET: &str = "quorate_relayer::bitcoin::fees";
-
 /// The number of blocks within which an attempt should confirm.
 pub(super) const TARGET_BLOCKS: u64 = 3;
 /// The number of blocks whose rates replace a missing estimate.
@@ -56,7 +54,6 @@ impl FeeReader {
 
         if estimate.is_none() && fallback.is_none() {
             tracing::warn!(
-                target: LOG_TARGET,
                 satoshi_per_vbyte = market.div_ceil(1_000),
                 "the Bitcoin endpoints have no fee estimate, so recent blocks set the rate; raise min_fee_rate if it is too low"
             );

@@ -1,5 +1,6 @@
 //! The driver against a scripted node. The end-to-end tests cover the chain's rules.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use ::bitcoin::{CompressedPublicKey, Network, Psbt};
@@ -252,7 +253,7 @@ async fn a_payment_in_a_replaced_block_is_not_final() {
     let jobs = [sent(&job, &draft)];
     for block in [vec![unsigned(&draft)], Vec::new()] {
         node.mine(&[], block);
-        assert!(matches!(driver.inspect(&jobs).await.unwrap()[0], Progress::Included(_)));
+        assert_matches!(driver.inspect(&jobs).await.unwrap()[0], Progress::Included(_));
     }
     node.state().blocks.truncate(3);
     node.mine_empty(6);
@@ -305,17 +306,17 @@ async fn a_new_branch_adds_no_confirmations_to_a_replaced_block() {
     let kept = step(&mut driver, &[&first, &second]).await.drafts.remove(0);
     let jobs = [first, sent(&second, &kept)];
     node.mine(&[], vec![unsigned(&replaced)]);
-    assert!(matches!(driver.inspect(&jobs).await.unwrap()[0], Progress::Included(_)));
+    assert_matches!(driver.inspect(&jobs).await.unwrap()[0], Progress::Included(_));
 
     // The search for the second payment finds the new branch within the poll interval.
     node.state().blocks.pop();
     node.mine(&[], vec![unsigned(&kept)]);
     node.mine_empty(1);
     assert!(!matches!(driver.inspect(&jobs).await.unwrap()[0], Progress::Final(_)));
-    assert!(matches!(
+    assert_matches!(
         driver.inspect(&jobs).await.unwrap()[..],
         [Progress::Pending, Progress::Final(_)]
-    ));
+    );
 }
 
 /// Returns a driver with three endpoints. `edit` gets an endpoint's index, the method and the result.
@@ -422,10 +423,10 @@ async fn a_consolidation_and_a_transfer_that_share_a_coin_are_each_paid_once() {
     node.mine(&[], vec![unsigned(&plan.drafts[0])]);
     node.mine_empty(5);
     let progress = main.inspect(&[sent(&job, &plan.drafts[0])]).await.unwrap();
-    assert!(matches!(progress[..], [Progress::Final(_)]), "{progress:?}");
+    assert_matches!(progress[..], [Progress::Final(_)], "{progress:?}");
     let mut outcomes = Vec::new();
     for (driver, draft) in &mut rivals {
         outcomes.extend(driver.inspect(&[sent(&payout, draft)]).await.unwrap());
     }
-    assert!(matches!(outcomes[..], [Progress::Unpaid(..), Progress::Final(_)]), "{outcomes:?}");
+    assert_matches!(outcomes[..], [Progress::Unpaid(..), Progress::Final(_)], "{outcomes:?}");
 }

@@ -26,8 +26,6 @@ use crate::{
     text::printable,
 };
 
-const LOG_TARGET: &str = "quorate_relayer::rpc::endpoint";
-
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// Providers count calls by the second.
 const FIRST_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(1);
@@ -345,7 +343,7 @@ impl Endpoint {
         if health.failures > 0 && health.identified.is_some() && !self.is_paused() {
             health.failures = 0;
             health.is_rate_limited = false;
-            tracing::info!(target: LOG_TARGET, endpoint = self.name(), "RPC endpoint recovered");
+            tracing::info!(endpoint = self.name(), "RPC endpoint recovered");
         }
     }
 
@@ -375,7 +373,7 @@ impl Endpoint {
         }
 
         if health.failures == 0 {
-            tracing::warn!(target: LOG_TARGET, endpoint, cause, "RPC endpoint unavailable");
+            tracing::warn!(endpoint, cause, "RPC endpoint unavailable");
         }
 
         let first = if error.class() == ErrorClass::RateLimited {

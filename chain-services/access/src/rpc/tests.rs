@@ -4,6 +4,8 @@ mod http;
 mod pacing;
 mod replies;
 
+use std::assert_matches;
+
 use futures_util::future::{Ready, ready};
 use quorate_policy::chain::Address;
 use serde_json::{Value, json};
@@ -32,10 +34,10 @@ async fn agreement_never_rests_on_fewer_than_the_quorum() {
     let agreed = async |quorum, values| endpoints(quorum).agreed(answers(values)).await;
     assert_eq!(agreed(2, [Some(9), Some(5), Some(5), None]).await, Ok(5));
     let alone = agreed(2, [Some(9), None, None, Some(9)]).await;
-    assert!(matches!(alone, Err(RpcError::Unavailable(_))), "{alone:?}");
+    assert_matches!(alone, Err(RpcError::Unavailable(_)));
     for quorum in [1, 2] {
         let split = agreed(quorum, [Some(9), Some(5), None, None]).await;
-        assert!(matches!(split, Err(RpcError::Disagreement(_))), "{split:?}");
+        assert_matches!(split, Err(RpcError::Disagreement(_)));
     }
 }
 

@@ -1,5 +1,6 @@
 //! The driver against endpoints that are behind or lack history.
 
+use std::assert_matches;
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering},
@@ -137,7 +138,7 @@ impl Node {
 #[tokio::test]
 async fn a_node_that_is_behind_does_not_prove_an_expiry() {
     let (job, _) = expired_job(90 * MINUTE_MS);
-    assert!(matches!(Node::default().progress(&job).await, Progress::Unpaid(Problem::Expired, _)));
+    assert_matches!(Node::default().progress(&job).await, Progress::Unpaid(Problem::Expired, _));
     let behind = Node { behind_ms: 100 * MINUTE_MS, ..Node::default() };
     assert_eq!(behind.progress(&job).await, Progress::Pending);
 }
@@ -153,7 +154,7 @@ async fn only_funding_by_a_third_party_proves_a_marked_round_unpaid() {
     let funding = (PAYEE, 0, MARKER_LAMPORTS);
     let node = Node::with_history(&[vec![mention; 300], vec![funding], vec![later; 600]].concat());
     let progress = node.clone().progress(&job).await;
-    assert!(matches!(&progress, Progress::Unpaid(_, it) if it.hash == "tx300"), "{progress:?}");
+    assert_matches!(&progress, Progress::Unpaid(_, it) if it.hash == "tx300");
     assert!(node.calls.load(Ordering::Relaxed) < 15);
     let malformed = Node { has_malformed_history: true, ..node.clone() };
     assert_eq!(malformed.progress(&job).await, Progress::Used);
@@ -168,7 +169,7 @@ async fn a_marker_that_may_have_been_reclaimed_proves_nothing() {
     assert_eq!(funded_again.progress(&job).await, Progress::Used);
     let history = vec![(signature.clone(), (sender(), 0, MARKER_LAMPORTS))];
     let progress = Node { history, ..Node::default() }.progress(&job).await;
-    assert!(matches!(&progress, Progress::Final(it) if it.hash == signature), "{progress:?}");
+    assert_matches!(&progress, Progress::Final(it) if it.hash == signature);
 }
 
 #[tokio::test]
@@ -215,7 +216,7 @@ async fn a_later_round_recognises_the_payment_of_an_earlier_one() {
     let history = vec![(signature.clone(), (sender(), 0, MARKER_LAMPORTS))];
     let mut driver = Node { history, ..Node::with_history(&[]) }.driver(&first).await;
     let progress = driver.inspect(&[second]).await.unwrap();
-    assert!(matches!(&progress[0], Progress::Final(it) if it.hash == signature), "{progress:?}");
+    assert_matches!(&progress[0], Progress::Final(it) if it.hash == signature, "{progress:?}");
 }
 
 #[tokio::test]
@@ -226,7 +227,7 @@ async fn a_round_with_the_marker_of_an_older_build_is_tracked_but_not_extended()
     assert_eq!((marker_of(&job), progress::next_number(&job)), (marker, None));
     let history = vec![(signature.clone(), (sender(), 0, MARKER_LAMPORTS))];
     let progress = Node { history, ..Node::with_history(&[]) }.progress(&job).await;
-    assert!(matches!(&progress, Progress::Final(it) if it.hash == signature), "{progress:?}");
+    assert_matches!(&progress, Progress::Final(it) if it.hash == signature);
 }
 
 #[tokio::test]

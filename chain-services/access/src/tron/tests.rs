@@ -2,6 +2,7 @@
 
 mod blocks;
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Value, json};
@@ -249,7 +250,7 @@ async fn a_failed_expiry_check_is_repeated_only_after_a_pause() {
     tokio::time::advance(Duration::from_secs(15)).await;
     tokio::time::resume();
     let progress = driver.inspect(&jobs).await.unwrap();
-    assert!(matches!(progress[..], [Progress::Unpaid(Problem::Expired, _)]));
+    assert_matches!(progress[..], [Progress::Unpaid(Problem::Expired, _)]);
 }
 
 #[tokio::test]

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use quorate_policy::payload::RoundEnd;
 
 use super::*;
@@ -14,11 +16,11 @@ async fn a_round_keeps_its_first_conflict_key_across_restarts() {
     let journal = Journal::open(&path, "relayer").expect("a journal");
     let both = vec![attempt(Vec::new(), 1), attempt(Vec::new(), 2)];
     assert_eq!(journal.record("hot", both).await.expect("written").len(), 1);
-    assert!(matches!(Journal::open(&path, "relayer"), Err(JournalError::InUse)));
+    assert_matches!(Journal::open(&path, "relayer"), Err(JournalError::InUse));
     let instance = journal.instance().to_owned();
     drop(journal);
 
-    assert!(matches!(Journal::open(&path, "other"), Err(JournalError::OtherOwner(_))));
+    assert_matches!(Journal::open(&path, "other"), Err(JournalError::OtherOwner(_)));
     let journal = Journal::open(&path, "relayer").expect("the journal");
     assert_eq!(journal.instance(), instance);
     journal.adopt("hot", vec![attempt(Vec::new(), 2)]).await.expect("written");
@@ -68,7 +70,7 @@ async fn a_journal_that_lost_a_file_records_nothing_and_keeps_its_earlier_commit
         let moved = dir.path().join("moved");
         std::fs::rename(dir.path().join(name), &moved).expect("moved");
         let recorded = journal.record("hot", vec![attempt(Vec::new(), 1)]).await;
-        assert!(matches!(recorded, Err(JournalError::Lost(_))), "{recorded:?}");
+        assert_matches!(recorded, Err(JournalError::Lost(_)));
 
         // The database file alone has everything, as it must after a crash.
         let copy = dir.path().join("copy.db");

@@ -11,8 +11,6 @@ use tokio::sync::Notify;
 
 use super::worker::move_stored_detail;
 
-const LOG_TARGET: &str = "quorate_relayer::reports";
-
 /// The most entries of each list in one report.
 const MAX_BATCH: usize = 256;
 /// The pause between reports, in which a batch builds up.
@@ -80,12 +78,11 @@ impl ReportQueue {
                 if is_too_early(&error) && !is_logged {
                     is_logged = true;
                     tracing::warn!(
-                        target: LOG_TARGET,
                         %error,
                         "the coordinator refused a report; check this host's clock"
                     );
                 }
-                tracing::debug!(target: LOG_TARGET, %error, "failed to report; retrying");
+                tracing::debug!(%error, "failed to report; retrying");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             tokio::time::sleep(BATCH_PAUSE).await;
@@ -114,7 +111,6 @@ impl ReportQueue {
                 // Any other refused report is dropped. The next full poll shows which reports
                 // the coordinator lacks.
                 Err(error) => tracing::warn!(
-                    target: LOG_TARGET,
                     %error,
                     "the coordinator refused a report"
                 ),

@@ -24,8 +24,6 @@ use quorate_policy::{
     wallet_selector::WalletSelector,
 };
 
-const LOG_TARGET: &str = "quorate_relayer::top_up";
-
 /// The most [used](EndedTopUp::Used) top-ups for one transfer. More than one is needed only if fees
 /// rise, or if the chain charges a fee that the relayer does not know.
 const MAX_USED: usize = 4;
@@ -165,10 +163,10 @@ impl GasStation {
             // `Conflict` is success too: a signed top-up gets no more attempts, but can still be
             // paid.
             Ok(_) | Err(Error::Fix(Fix::Conflict { .. })) => {
-                tracing::info!(target: LOG_TARGET, transfer = %id, "cancelled a top-up whose fee cap is too low");
+                tracing::info!(transfer = %id, "cancelled a top-up whose fee cap is too low");
             }
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET, transfer = %id, %error, "failed to cancel a top-up; retrying");
+                tracing::warn!(transfer = %id, %error, "failed to cancel a top-up; retrying");
             }
         }
     }

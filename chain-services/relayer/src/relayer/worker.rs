@@ -57,8 +57,6 @@ use quorate_chain_common::database::JournalError;
 
 use crate::relayer::Relayer;
 
-const LOG_TARGET: &str = "quorate_relayer::worker";
-
 /// The shortest time between two steps, unless `poll_interval` is shorter.
 const MIN_STEP_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause before an account that could not be opened is tried again.
@@ -149,12 +147,7 @@ async fn open_account(relayer: &Relayer, name: &str) -> OpenAccount {
     loop {
         match relayer.chains.open(&relayer.cluster.client, name).await {
             Ok(open) => return open,
-            Err(error) => tracing::warn!(
-                target: LOG_TARGET,
-                account = name,
-                error,
-                "cannot send from this account"
-            ),
+            Err(error) => tracing::warn!(account = name, error, "cannot send from this account"),
         }
         sleep(OPEN_PAUSE).await;
     }

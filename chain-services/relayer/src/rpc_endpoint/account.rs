@@ -26,8 +26,6 @@ use super::{
     upstream::Upstream,
 };
 
-const LOG_TARGET: &str = "quorate_relayer::rpc_endpoint::account";
-
 /// The time for which an upstream node may not count a transaction that it has accepted.
 const UPSTREAM_LAG: Duration = Duration::from_secs(60);
 /// The time without progress after which a nonce that would leave a gap is refused.
@@ -135,7 +133,6 @@ impl Account {
         };
 
         tracing::info!(
-            target: LOG_TARGET,
             wallet = self.wallet.id,
             nonce,
             %hash,

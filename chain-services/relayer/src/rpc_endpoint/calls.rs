@@ -31,8 +31,6 @@ use super::{
     protocol::{ALREADY_SENT, CallError, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
 };
 
-const LOG_TARGET: &str = "quorate_relayer::rpc_endpoint::calls";
-
 /// The maximum number of calls that are running or whose answer nobody has received.
 pub(super) const MAX_CALLS: usize = 4096;
 /// The time for which a call is kept after its last caller has left. It starts again at a restart,
@@ -309,7 +307,7 @@ impl Calls {
             return Ok(());
         }
         journal.write(&changes).inspect_err(|error| {
-            tracing::error!(target: LOG_TARGET, error, "journal write failed");
+            tracing::error!(error, "journal write failed");
             self.table.lock().changed.extend(changes.iter().map(|(id, _)| id));
         })
     }

@@ -19,8 +19,6 @@ use super::{
     protocol::{CallError, RESOURCE_UNAVAILABLE},
 };
 
-const LOG_TARGET: &str = "quorate_relayer::rpc_endpoint::signing";
-
 /// The number of idempotency keys that are derived from one call. A request that ends unsigned
 /// uses up its key, so the same call then takes the next.
 pub(super) const DERIVED_KEYS: usize = 8;
@@ -91,7 +89,6 @@ impl Signer {
             let is_pending = status.state == State::Announced && !status.reasons.is_empty();
             if is_pending && let Some(on_pending) = on_pending.take() {
                 tracing::info!(
-                    target: LOG_TARGET,
                     request = %id,
                     reason = ?status.why(),
                     "request is pending"

@@ -20,8 +20,6 @@ use crate::{
     settings::{HOUR_MS, RiskRules},
 };
 
-const LOG_TARGET: &str = "quorate_relayer::risk::gate::tracker";
-
 const SYNC_INTERVAL: Duration = Duration::from_secs(5);
 /// The time by which each listing reaches back, because requests are not stored in time order.
 const OVERLAP_MS: u64 = 30_000;
@@ -146,7 +144,6 @@ impl Tracker {
 
         for (rule, reason) in &reasons {
             tracing::info!(
-                target: LOG_TARGET,
                 request = %id,
                 wallet = payment.wallet,
                 rule = rule.as_str(),
@@ -165,11 +162,10 @@ impl Tracker {
             let outcome = self.sync().await;
             match &outcome {
                 Err(error) if !was_failing => tracing::warn!(
-                    target: LOG_TARGET,
                     %error,
                     "sync failed; will retry"
                 ),
-                Ok(()) if was_failing => tracing::info!(target: LOG_TARGET, "sync resumed"),
+                Ok(()) if was_failing => tracing::info!("sync resumed"),
                 _ => {}
             }
             was_failing = outcome.is_err();
@@ -207,7 +203,6 @@ impl Tracker {
             newest_ms = newest_ms.max(status.created_ms);
             if let Err(error) = self.observe(status) {
                 tracing::debug!(
-                    target: LOG_TARGET,
                     request = %status.id,
                     %error,
                     "request left out of the history"
@@ -215,10 +210,7 @@ impl Tracker {
             }
         };
         if !scan(&self.client, from_ms, visit, progress).await? {
-            tracing::warn!(
-                target: LOG_TARGET,
-                "history truncated to the newest {MAX_REQUESTS} requests"
-            );
+            tracing::warn!("history truncated to the newest {MAX_REQUESTS} requests");
         }
 
         // A time in the future would hide the requests before it.

@@ -29,8 +29,6 @@ use super::{
 };
 use crate::revocation::Revoke as _;
 
-const LOG_TARGET: &str = "quorate_relayer::watcher::allowances";
-
 /// The most allowances in a report.
 const MAX_REPORTED: usize = 500;
 /// The time after which a search saves its position and lets the reports go out.
@@ -155,7 +153,7 @@ impl WatchedWallet {
         let is_waiting =
             matches!(result, Err(ChainError::Cluster(Error::Ask(_) | Error::Retry(_))));
         let problem = result.err().map(|error| printable(&error.to_string())).unwrap_or_default();
-        tracing::info!(target: LOG_TARGET, allowance = allowance.id(), problem, "revocation");
+        tracing::info!(allowance = allowance.id(), problem, "revocation");
 
         let ended_at = if is_waiting { None } else { Some(Instant::now()) };
         self.revocations.insert(allowance.id(), Revocation { ended_at, problem });
@@ -242,7 +240,7 @@ impl Reporter {
     /// Logs the first of a wallet's consecutive failures.
     fn fail(&mut self, wallet: &str, error: &dyn std::fmt::Display) {
         if self.failing.insert(wallet.to_owned()) {
-            tracing::warn!(target: LOG_TARGET, wallet, %error, "failed to report allowances; retrying");
+            tracing::warn!(wallet, %error, "failed to report allowances; retrying");
         }
     }
 

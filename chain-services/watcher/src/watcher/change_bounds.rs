@@ -9,8 +9,6 @@ use quorate_chain_access::driver::Digest;
 use quorate_client::{Client, Error, Fix, admin::Wallet};
 use quorate_policy::document::{Document, change_bound::max_change_index_of};
 
-const LOG_TARGET: &str = "quorate_relayer::programs::watcher::change_bounds";
-
 /// The highest bounds in the policy versions that have been read.
 #[derive(Default)]
 pub(super) struct ChangeBounds {
@@ -38,7 +36,6 @@ impl ChangeBounds {
             match fetch(client, version).await? {
                 Some(earlier) => self.add(&earlier),
                 None => tracing::warn!(
-                    target: LOG_TARGET,
                     version,
                     "cannot read an earlier policy version; if it had a higher max_change_index, set that value again"
                 ),

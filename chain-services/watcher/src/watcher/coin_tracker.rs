@@ -29,8 +29,6 @@ use super::{
     },
 };
 
-const LOG_TARGET: &str = "quorate_relayer::bitcoin::blocks";
-
 /// The pauses after failed scans, each of which sends megabytes.
 const SCAN_BACKOFF: Backoff = Backoff::new(RETRY_PAUSE, Duration::from_secs(10 * 60));
 
@@ -83,7 +81,6 @@ impl CoinTracker {
         }
 
         tracing::warn!(
-            target: LOG_TARGET,
             chain = %directory.chain,
             height,
             "the endpoint lists no spent outputs, so this block depends on the scan; use a node that serves getblock at verbosity 3"
@@ -148,7 +145,7 @@ impl CoinScanner {
         let Some(part) = next.await? else { return Ok(false) };
 
         let addresses = part.addresses.len();
-        tracing::info!(target: LOG_TARGET, %chain, addresses, "looking up existing coins");
+        tracing::info!(%chain, addresses, "looking up existing coins");
         match blocks.scan(chain, &part.addresses).await {
             Ok((height, found)) => {
                 let save = database.transact(move |tx| {

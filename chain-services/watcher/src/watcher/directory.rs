@@ -37,8 +37,6 @@ use super::{
     },
 };
 
-const LOG_TARGET: &str = "quorate_relayer::watcher::directory";
-
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 const BLOCK_LIST_INTERVAL: Duration = Duration::from_secs(60);
 /// The branches below a Bitcoin wallet's path to which nodes allow change.
@@ -195,13 +193,7 @@ impl AddressRange {
 
         let wanted = self.wanted(used, lookahead);
         if wanted.saturating_sub(derived) > DERIVATION_STEP {
-            tracing::info!(
-                target: LOG_TARGET,
-                wallet = self.wallet.id,
-                derived,
-                wanted,
-                "deriving addresses"
-            );
+            tracing::info!(wallet = self.wallet.id, derived, wanted, "deriving addresses");
         }
         // Change may have reached the addresses of a new bound before the watcher learnt of it.
         if derived < wanted.min(self.minimum) {
@@ -297,7 +289,6 @@ async fn with_pinned_keys(
             let identity = [key.bytes().as_slice(), key.chain_code(), &wallet.key_id].concat();
             if !addresses::pin_key(tx, &wallet.id, &identity, rekeyed.contains(&wallet.id))? {
                 tracing::error!(
-                    target: LOG_TARGET,
                     wallet = wallet.id,
                     "the wallet has a new key; if that is intended, list it in watch.rekeyed_wallets"
                 );
@@ -377,7 +368,7 @@ impl Refresher {
             match wallet {
                 Ok(wallet) => wallets.push(wallet),
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, wallet = id, %error, "cannot learn the wallet");
+                    tracing::warn!(wallet = id, %error, "cannot learn the wallet");
                     unconfirmed.push(id);
                 }
             }

@@ -25,8 +25,6 @@ use super::{
     unreadable::WithheldAlerts,
 };
 
-const LOG_TARGET: &str = "quorate_relayer::watcher::events";
-
 const RUNBOOK: &str = "follow the runbook for an unsigned outflow";
 const UPDATE_CLUSTER_FILE: &str = "if that node was enrolled, update the file with `quorate setup accept` and restart the watcher; otherwise follow the runbook for an unsigned outflow";
 const LOOK_UP: &str = "look them up at an independent source, as they may hide an outflow; credit only the books' deposits";
@@ -302,7 +300,6 @@ impl Task for Publisher {
         for QueuedEvent { entry, .. } in events {
             if entry.kind == Kind::ALERT {
                 tracing::error!(
-                    target: LOG_TARGET,
                     event = entry.text("event"),
                     wallet = entry.text("wallet"),
                     reason = entry.text("reason"),

@@ -40,8 +40,6 @@ use super::{
     unreadable::{BlockHandling, UnreadableBlocks},
 };
 
-const LOG_TARGET: &str = "quorate_relayer::watcher::follower";
-
 /// The most heights that one step covers.
 const STEP_HEIGHTS: u64 = 64;
 /// No chain is this long, and the journal could not store every larger height.
@@ -192,7 +190,6 @@ pub(super) async fn skip_blocks(
 
         database.transact(move |tx| skip::skip_to(tx, chain, extent, height)).await?;
         tracing::warn!(
-            target: LOG_TARGET,
             %chain,
             after = extent.final_height,
             before = height,
@@ -235,11 +232,7 @@ impl Follower {
         watcher: &Watcher,
         directory: &Arc<Directory>,
     ) -> Result<Wait, StepError> {
-        tracing::info!(
-            target: LOG_TARGET,
-            endpoint = self.endpoint.name(),
-            "reorg; removing the newest block"
-        );
+        tracing::info!(endpoint = self.endpoint.name(), "reorg; removing the newest block");
         self.change(watcher, directory, blocks::roll_back).await?;
         Ok(Wait::None)
     }

@@ -23,8 +23,6 @@ use super::{
     },
 };
 
-const LOG_TARGET: &str = "quorate_relayer::watcher::metrics";
-
 const UNSIGNED: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_unsigned_outflows",
     "Outflows of the last 24 hours that the cluster did not sign",
@@ -123,7 +121,6 @@ impl WatcherMetrics {
         let mut state = self.0.lock();
         if state.unwatched != wallets && !wallets.is_empty() {
             tracing::warn!(
-                target: LOG_TARGET,
                 ?wallets,
                 "not watched; check their chains and keys, or list them in watch.ignore_wallets"
             );

@@ -21,8 +21,6 @@ use super::{
     store::{MovementState, outbox, outflows},
 };
 
-const LOG_TARGET: &str = "quorate_relayer::watcher::response";
-
 /// The time in which a freeze can be delivered, in milliseconds.
 const FREEZE_LIFETIME_MS: u64 = 86_400_000;
 
@@ -63,15 +61,10 @@ impl Responder {
             let created = std::fs::create_dir_all(incidents).map_err(|error| error.to_string());
             match created.and_then(|()| (self.open_incident)(&dir, &watcher.cluster.id, reason)) {
                 Ok(()) => tracing::warn!(
-                    target: LOG_TARGET,
                     dir = %dir.display(),
                     "incident opened"
                 ),
-                Err(error) => tracing::error!(
-                    target: LOG_TARGET,
-                    error,
-                    "failed to open an incident"
-                ),
+                Err(error) => tracing::error!(error, "failed to open an incident"),
             }
         }
         dir
@@ -112,7 +105,6 @@ impl Responder {
                 let name = format!("freeze-{}.statement", statement.statement().common().issued_ms);
                 if let Err(error) = std::fs::write(incident.join(name), statement.encode()) {
                     tracing::error!(
-                        target: LOG_TARGET,
                         %error,
                         "failed to save the freeze in the incident directory"
                     );
@@ -135,11 +127,7 @@ impl Responder {
 
         let lacking = delivered?.lacking;
         if !lacking.is_empty() {
-            tracing::warn!(
-                target: LOG_TARGET,
-                ?lacking,
-                "some nodes lack the freeze, but too few to sign"
-            );
+            tracing::warn!(?lacking, "some nodes lack the freeze, but too few to sign");
         }
         Ok(true)
     }

@@ -28,8 +28,6 @@ use super::{
     trust,
 };
 
-const LOG_TARGET: &str = "quorate_relayer::watcher::verification";
-
 const CONCURRENT_PROOFS: usize = 8;
 /// The pause after a batch that is not full, in which the outflows of a block gather.
 const BATCH_PAUSE: Duration = Duration::from_millis(250);
@@ -198,7 +196,7 @@ async fn verify(
         None => collect(watcher, cluster, request, created_ms).await,
     };
     let evidence = evidence.unwrap_or_else(|error| {
-        tracing::debug!(target: LOG_TARGET, %error, "failed to fetch the nodes' logs of a request");
+        tracing::debug!(%error, "failed to fetch the nodes' logs of a request");
         Evidence::Incomplete
     });
     if let Evidence::UnknownSigner(node) = evidence {

@@ -17,16 +17,13 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_founding::layout::Layout;
-use quorate_policy::{context::SummaryVersion, id::ClusterId, statement::SignedStatement};
+use quorate_policy::{id::ClusterId, statement::SignedStatement};
 use quorate_proto::{
-    metadata::summary_version,
     v1::{
-        Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, ReadingAnswer,
-        ReadingCall, Sign, Tunnel,
+        Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, Sign, Tunnel,
         coordinator_frame::Body as Ask,
         node_frame::Body as Answer,
         node_link_server::{NodeLink, NodeLinkServer},
-        node_reader_server::{NodeReader, NodeReaderServer},
     },
     versions::{GREETING, Versions},
 };
@@ -38,7 +35,7 @@ use tokio::{
     net::TcpListener,
     sync::{mpsc, oneshot},
 };
-use tokio_stream::{Stream, StreamExt as _, wrappers::ReceiverStream};
+use tokio_stream::{Stream, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{DemoError, Result};
@@ -133,7 +130,6 @@ impl Rogue {
             };
             let served = acceptor::server()
                 .add_service(NodeLinkServer::new(service))
-                .add_service(NodeReaderServer::new(IdleSummaries))
                 .serve_with_incoming_shutdown(incoming, stopped);
             // A transport error ends the server; pending calls then time out and report that.
             let _ended = served.await;
@@ -318,26 +314,6 @@ impl NodeLink for Service {
             let _ended = serve(&mut from_node, frames, &links).await;
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(to_node))))
-    }
-}
-
-/// Accepts the nodes' summary streams, which their links need, and asks for no summary.
-#[derive(Debug)]
-struct IdleSummaries;
-
-#[tonic::async_trait]
-impl NodeReader for IdleSummaries {
-    type OfferStream = Pin<Box<dyn Stream<Item = Result<ReadingCall, Status>> + Send>>;
-
-    async fn offer(
-        &self,
-        request: Request<Streaming<ReadingAnswer>>,
-    ) -> Result<Response<Self::OfferStream>, Status> {
-        // The calls stay open, and empty, for as long as the node's answers.
-        let calls: Self::OfferStream = Box::pin(request.into_inner().filter_map(|_| None));
-        let mut response = Response::new(calls);
-        summary_version::set(response.metadata_mut(), SummaryVersion::V2);
-        Ok(response)
     }
 }
 

@@ -1,5 +1,7 @@
 //! The data under an SSH signature.
 
+use std::assert_matches;
+
 use crate::sshsig::SshSignedData;
 
 /// Returns whether the message is accepted.
@@ -10,7 +12,7 @@ use crate::sshsig::SshSignedData;
 pub fn check_ssh_signed_data(message: &[u8]) -> bool {
     let Some(data) = SshSignedData::of_message(message) else { return false };
     let algorithm = data.algorithm.to_string();
-    assert!(matches!((algorithm.as_str(), data.file_hash.len()), ("sha256", 32) | ("sha512", 64)));
+    assert_matches!((algorithm.as_str(), data.file_hash.len()), ("sha256", 32) | ("sha512", 64));
     assert!(!data.namespace.is_empty());
 
     let fields: [&[u8]; 4] =

@@ -513,7 +513,7 @@ class Readings(BaseModel):
     summary: Annotated[str, Field(description='Such as "3 of 3 nodes read: ...".')]
     to_sign: Annotated[List[str], Field(description="The lines that an approval carries.")]
     version: Annotated[
-        int | None, Field(description="The summary version: 2. A coordinator of 0.1.7 may also answer with 1.", ge=0)
+        int | None, Field(description="The summary version: 2.", ge=0)
     ] = None
 
 

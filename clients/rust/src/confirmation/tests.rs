@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use quorate_core::testing::{Committee, Simulator};
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::{keys::Purpose, link::KeyRecord};
@@ -71,7 +73,7 @@ async fn a_key_needs_the_confirmations_of_a_threshold() {
     };
     assert_eq!(check(&[1, 3]).unwrap().range.unwrap().indices(), 5..=7);
     for too_few in [&[][..], &[2], &[2, 2]] {
-        assert!(matches!(check(too_few), Err(Error::Retry(_))), "{too_few:?}");
+        assert_matches!(check(too_few), Err(Error::Retry(_)), "{too_few:?}");
     }
 }
 
@@ -87,6 +89,6 @@ async fn the_key_the_path_and_the_chain_must_be_those_of_the_policy() {
         v1::WalletInfo { chain: "solana:mainnet".to_owned(), ..honest.clone() },
     ] {
         let result = cluster.client.check_wallet(forged, in_policy(&honest.key_id));
-        assert!(matches!(result, Err(Error::Stop(_))), "{result:?}");
+        assert_matches!(result, Err(Error::Stop(_)));
     }
 }

@@ -1,5 +1,6 @@
 //! Files written by each chain's own libraries, in all the encodings that people save them in.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use base64::{Engine as _, prelude::*};
@@ -98,7 +99,7 @@ fn typed_data_is_read_however_it_is_written() {
         assert_eq!(read(&file, &wallet).as_ref(), Ok(&plain), "{shown}");
     }
     let other = read(data.as_bytes(), &bitcoin);
-    assert!(matches!(other, Err(Refusal::OtherChain { got: Family::Ethereum, .. })));
+    assert_matches!(other, Err(Refusal::OtherChain { got: Family::Ethereum, .. }));
     // Its hash is left to the decoder, which says what it is.
     let hashed = format!("1901{}", "5a".repeat(64));
     let input = read(hashed.as_bytes(), &wallet).expect("bytes");
@@ -279,8 +280,8 @@ fn tron_transactions_are_read_from_json_and_protobuf() {
     };
     assert_eq!(with("signature", ["00"].into()), Err(Refusal::Signed));
     assert_eq!(of(signed), Err(Refusal::Signed));
-    assert!(matches!(with("txID", "00".into()), Err(Refusal::Json { .. })));
-    assert!(matches!(with("raw_data_hex", ().into()), Err(Refusal::Json { .. })));
+    assert_matches!(with("txID", "00".into()), Err(Refusal::Json { .. }));
+    assert_matches!(with("raw_data_hex", ().into()), Err(Refusal::Json { .. }));
     let on_ethereum = read(json.to_string().as_bytes(), &wallet("ethereum:1", &[]));
-    assert!(matches!(on_ethereum, Err(Refusal::OtherChain { .. })), "{on_ethereum:?}");
+    assert_matches!(on_ethereum, Err(Refusal::OtherChain { .. }));
 }

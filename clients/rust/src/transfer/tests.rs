@@ -1,5 +1,7 @@
 //! The client's checks of a coordinator's answers about transfers.
 
+use std::assert_matches;
+
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
 use ed25519_dalek::SigningKey;
@@ -126,7 +128,7 @@ fn the_coordinator_cannot_change_the_recipient_or_the_fee_cap() {
         v1::PreparedTransfer { fee_cap: "20000000000000000".to_owned(), ..good.clone() },
         v1::PreparedTransfer { fee_cap: String::new(), ..good },
     ] {
-        assert!(matches!(payload(changed), Err(Error::Stop(_))));
+        assert_matches!(payload(changed), Err(Error::Stop(_)));
     }
 }
 
@@ -178,7 +180,7 @@ fn an_inconsistent_status_is_refused() {
         (v1::TransferStatus { attempts: vec![signed_attempt], ..good.clone() }, "c-01"),
         (good, "c-02"),
     ] {
-        assert!(matches!(TransferStatus::from_wire(wire, cluster), Err(Error::Stop(_))));
+        assert_matches!(TransferStatus::from_wire(wire, cluster), Err(Error::Stop(_)));
     }
     assert!(verify::is_same_transfer(&signed, &status(&signed, "final", "relayer")));
     for other in [other, transfer(5, "other")] {
@@ -197,7 +199,7 @@ fn the_reported_transaction_must_pay_the_transfer() {
     assert_eq!(check(attempt(&signed, 5)), Ok(true));
     let other_hash = (attempt(&signed, 5).0, attempt(&signed, 6).1);
     for wrong in [attempt(&signed, 4), attempt(&transfer(5, "other"), 5), other_hash] {
-        assert!(matches!(check(wrong), Err(Error::Stop(_))));
+        assert_matches!(check(wrong), Err(Error::Stop(_)));
     }
 }
 
@@ -215,7 +217,7 @@ fn an_attempt_whose_request_lags_behind_its_transfer_is_unverified() {
 fn a_transfer_is_never_a_signed_transaction() {
     let status = released(&transfer(5, "k"), Vec::new(), Vec::new());
     let refused = Released::check(status.id, status, &wallet());
-    assert!(matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))), "{refused:?}");
+    assert_matches!(refused, Err(Error::Fix(Fix::Conflict { .. })));
 }
 
 #[test]
@@ -236,8 +238,8 @@ fn a_retry_needs_the_conflict_key() {
     let key = format!("nonce:{}:7", Address::Ethereum(RECIPIENT));
     let payload = retry_of(&unknown, &key, 2_000).unwrap().encode();
     assert!(payload.ends_with(&[key.as_bytes(), &[0; 4]].concat()));
-    assert!(matches!(retry_of(&unknown, "nonce:7", 2_000), Err(Error::Stop(_))));
-    assert!(matches!(retry_of(&unknown, "", 2_000), Err(Error::Fix(Fix::Conflict { .. }))));
+    assert_matches!(retry_of(&unknown, "nonce:7", 2_000), Err(Error::Stop(_)));
+    assert_matches!(retry_of(&unknown, "", 2_000), Err(Error::Fix(Fix::Conflict { .. })));
 }
 
 /// Returns an unconnected client whose cluster file lists the nodes of the closing vectors.
@@ -340,5 +342,5 @@ async fn pinned_identities_need_the_threshold_too() {
 #[test]
 fn a_denied_call_has_an_unknown_outcome() {
     let denial = Error::from(Fix::Denied { reasons: Vec::new() });
-    assert!(matches!(distrust_denial(denial), Error::Retry(Retry::OutcomeUnknown { .. })));
+    assert_matches!(distrust_denial(denial), Error::Retry(Retry::OutcomeUnknown { .. }));
 }

@@ -32,7 +32,7 @@ impl Readiness for Api {
     ) -> Result<Response<v1::ReadinessReport>, Status> {
         self.admit_caller(request.extensions())?;
 
-        // Clients of 0.1.7 read the warnings from the metadata.
+        // Clients read the warnings from the metadata.
         let mut response = Response::new(self.engine.supervisor.readiness());
         let stalled = self.engine.requests.stalled_wallets();
         for wallet in stalled.iter().filter_map(|wallet| wallet.parse().ok()) {

@@ -18,7 +18,7 @@ pub(super) fn request_id(bytes: &[u8]) -> Result<RequestId, Failure> {
     Ok(protocol::request_id("request_id", bytes)?)
 }
 
-/// Names the nodes that lack a stop in the metadata, where clients of 0.1.7 read them.
+/// Names the nodes that lack a stop in the metadata, where clients read them.
 fn stop_response<T>(message: T, lacking: &[u32]) -> Response<T> {
     let mut response = Response::new(message);
     let numbers: Vec<String> = lacking.iter().map(u32::to_string).collect();

@@ -1,4 +1,4 @@
-use std::{cell::RefCell, collections::BTreeMap};
+use std::{assert_matches, cell::RefCell, collections::BTreeMap};
 
 use quorate_coordinator_store::store::bookings::Books;
 use quorate_policy::{
@@ -136,7 +136,7 @@ fn spending_counts_even_if_nodes_report_no_reservations() {
     let books = FakeBooks { spent: 25, ..FakeBooks::default() };
     let all = nodes(&[1, 2, 3]);
     assert_eq!(weigh(&books, &all, &metered(5, 30)), LimitOutcome::Fits);
-    assert!(matches!(weigh(&books, &all, &metered(6, 30)), LimitOutcome::Exceeds { .. }));
+    assert_matches!(weigh(&books, &all, &metered(6, 30)), LimitOutcome::Exceeds { .. });
 }
 
 fn usage(books: &FakeBooks, nodes: &Nodes) -> Usage {
@@ -203,12 +203,12 @@ fn new_and_restored_nodes_have_no_quota() {
     let new = Nodes { quota_holders: Arc::new(quota_holders), ..nodes(&[1, 2, 3]) };
     // Each of the two nodes that have held quota for a day has a third, and reserves two thirds.
     assert_eq!(weigh(&FakeBooks::default(), &new, &metered(15, 30)), LimitOutcome::Fits);
-    assert!(matches!(
+    assert_matches!(
         weigh(&FakeBooks::default(), &new, &metered(16, 30)),
         LimitOutcome::Exceeds { .. }
-    ));
+    );
     let restored =
         FakeBooks { full_before: BTreeMap::from([(2, NOW - HOUR)]), ..FakeBooks::default() };
     let two = nodes(&[1, 2]);
-    assert!(matches!(weigh(&restored, &two, &metered(1, 30)), LimitOutcome::Exceeds { .. }));
+    assert_matches!(weigh(&restored, &two, &metered(1, 30)), LimitOutcome::Exceeds { .. });
 }

@@ -17,7 +17,6 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_coordinator_store::{
     failure::{from_store, unknown},
     ids::TransferId,
-    log,
     state::State,
     store::{Record, RequestId, Store, StoreError, transfers::TransferStore},
     transfer_machine::{is_being_closed, is_ready, kind_of},
@@ -447,7 +446,7 @@ impl Requests {
                 self.schedule(&record);
             }
             Err(error) => {
-                log::error!(request = %id, %error, "failed to read a live request");
+                tracing::error!(request = %id, %error, "failed to read a live request");
             }
         }
     }

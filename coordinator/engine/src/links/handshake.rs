@@ -11,7 +11,7 @@ use quorate_proto::{
     v1::{
         Challenge, CoordinatorFrame, Failure, FailureCode, NodeFrame, coordinator_frame, node_frame,
     },
-    versions::{GREETING, TooFarApart, Versions},
+    versions::{GREETING, TooFarApart, UPGRADE_PATHS, Versions},
 };
 use tonic::{Status, Streaming};
 
@@ -67,9 +67,7 @@ pub(crate) fn version_refusal(index: u16, apart: TooFarApart) -> Failure {
     let hint = if ours.highest() < theirs.lowest() {
         "upgrade the coordinator".to_owned()
     } else {
-        format!(
-            "upgrade node {index}; a cluster older than 0.1.7 upgrades through 0.1.7, or with all hosts stopped"
-        )
+        format!("upgrade node {index}; {UPGRADE_PATHS}")
     };
     Failure::new(FailureCode::Version, message).hint(hint)
 }

@@ -13,7 +13,6 @@ use std::{
 
 use parking_lot::Mutex;
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, NodeId};
 use quorate_policy::{document::PolicyHash, optional_families::OptionalFamilies};
 use quorate_proto::{
@@ -24,7 +23,7 @@ use quorate_proto::{
         self, CapacityQuery, Close, CoordinatorFrame, SigningCapacity, coordinator_frame,
         node_frame, node_query, node_reply, transfer_call,
     },
-    versions::{BATCHED_PROOFS, Versions},
+    versions::Versions,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -319,7 +318,10 @@ impl Link {
 
     /// Records that a signing call was sent and not answered in time.
     pub(super) fn mark_silent(&self) {
-        log::warn!(node = self.index, "the node does not answer; it is not asked to sign for now");
+        tracing::warn!(
+            node = self.index,
+            "the node does not answer; it is not asked to sign for now"
+        );
         self.silence.lock().on_timeout(Instant::now());
     }
 
@@ -468,9 +470,6 @@ impl Link {
         timeout: Duration,
     ) -> Result<node_frame::Body, CallError> {
         let body = coordinator_frame::Body::Announce(announce);
-        if self.version < BATCHED_PROOFS {
-            return self.call_or_mark_silent(body, timeout).await;
-        }
         self.call_in_batch(SigningCall { body, policy: None }, timeout).await
     }
 
@@ -530,7 +529,7 @@ impl Link {
     pub(super) fn answer(&self, call_id: u64, answer: Answer) {
         let waiting = self.pending.lock().remove(&call_id);
         if waiting.is_none_or(|sender| sender.send(answer).is_err()) {
-            log::debug!(node = self.index, call = call_id, "a late answer was dropped");
+            tracing::debug!(node = self.index, call = call_id, "a late answer was dropped");
             self.silence.lock().on_late_answer();
         }
     }
@@ -620,7 +619,7 @@ pub(super) async fn keep_alive(links: Arc<Links>, link: Arc<Link>) {
             Ok(()) => {}
             Err(CallError::Gone) => return,
             Err(error) => {
-                log::warn!(node = link.index(), %error, "no heartbeat; closing the link");
+                tracing::warn!(node = link.index(), %error, "no heartbeat; closing the link");
                 link.close();
                 return;
             }

@@ -2,7 +2,6 @@
 //! deliver.
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::id::NodeId;
 use quorate_proto::v1::{Tunnel, coordinator_frame};
 
@@ -14,7 +13,7 @@ use super::{Links, link::Link};
 /// the destination, so that the sender starts a new session instead of waiting.
 pub(super) fn forward(links: &Links, sender: &Link, piece: Tunnel) {
     if piece.from.as_ref() != sender.node().as_bytes() {
-        log::warn!(node = sender.index(), "dropped a tunnel frame with a false sender");
+        tracing::warn!(node = sender.index(), "dropped a tunnel frame with a false sender");
         return;
     }
 

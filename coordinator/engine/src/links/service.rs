@@ -2,7 +2,6 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use quorate_coordinator_store::log;
 use quorate_proto::{
     frames::Answer,
     v1::{
@@ -76,13 +75,13 @@ async fn run(
         Ok(Ok(authenticated)) => authenticated,
         Ok(Err(status)) => {
             let hint = Failure::from(&status).hint;
-            log::warn!(certificate, reason = status.message(), hint, "link refused");
+            tracing::warn!(certificate, reason = status.message(), hint, "link refused");
             // The refusal is only for the node's log, so its delivery does not matter.
             let _unread = out.try_send(Err(status));
             return;
         }
         Err(_) => {
-            log::warn!(certificate, "link refused: no proof in time");
+            tracing::warn!(certificate, "link refused: no proof in time");
             let failure = Failure::new(FailureCode::TimedOut, "no proof of identity in time");
             let _unread = out.try_send(Err(failure.hint("dial again").into()));
             return;
@@ -92,7 +91,7 @@ async fn run(
 
     let link = Arc::new(Link::new(authenticated, connection, out));
     links.register(&link);
-    log::info!(
+    tracing::info!(
         node = link.index(),
         software = link.software(),
         version = link.version(),
@@ -109,7 +108,7 @@ async fn run(
     sender.abort();
     links.restarts.on_disconnected(link.index());
     links.remove(&link);
-    log::info!(node = link.index(), "node disconnected");
+    tracing::info!(node = link.index(), "node disconnected");
     links.report(LinkEvent::Disconnected(link)).await;
 }
 
@@ -122,13 +121,13 @@ async fn listen(links: &Links, link: &Arc<Link>, stream: &mut Streaming<NodeFram
         match frame {
             Ok(Some(frame)) => {
                 if let Err(reason) = route_frame(links, link, frame).await {
-                    log::warn!(node = link.index(), reason, "closing the link");
+                    tracing::warn!(node = link.index(), reason, "closing the link");
                     return;
                 }
             }
             Ok(None) => return,
             Err(status) => {
-                log::info!(node = link.index(), reason = status.message(), "the link broke");
+                tracing::info!(node = link.index(), reason = status.message(), "the link broke");
                 return;
             }
         }
@@ -145,7 +144,7 @@ async fn route_frame(
         return Err("frame has the wrong version");
     }
     if let Err(error) = frame.check() {
-        log::warn!(node = link.index(), %error, "bad frame");
+        tracing::warn!(node = link.index(), %error, "bad frame");
         return Err("frame is too large or empty");
     }
 

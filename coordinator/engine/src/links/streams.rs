@@ -12,7 +12,6 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use quorate_policy::context::SummaryVersion;
 use quorate_proto::{
     metadata::summary_version,
     v1::{Failure, FailureCode, ReadingAnswer, ReadingCall, node_reader_server::NodeReader},
@@ -36,27 +35,8 @@ struct QueuedCall<C, A> {
 
 type Table<C, A> = BTreeMap<SocketAddr, mpsc::Sender<QueuedCall<C, A>>>;
 
-/// Serves `NodeReader`, whose streams each carry one version of transaction summaries.
-#[derive(Clone, Debug)]
-pub struct SummaryStreams {
-    /// Never called. A node of 0.1.7 opens this stream first, and drops its link if it ends.
-    v1: Streams<ReadingCall, ReadingAnswer>,
-    v2: Streams<ReadingCall, ReadingAnswer>,
-}
-
-impl SummaryStreams {
-    pub(crate) fn new(tasks: Tasks, stopping: CancellationToken) -> Self {
-        Self {
-            v1: Streams::new(tasks.clone(), stopping.clone()),
-            v2: Streams::new(tasks, stopping),
-        }
-    }
-
-    /// Asks the node of a link for version 2 of a summary, like [`Streams::ask`].
-    pub(crate) async fn ask(&self, link: &Link, call: ReadingCall) -> Option<ReadingAnswer> {
-        self.v2.ask(link, call).await
-    }
-}
+/// Serves `NodeReader`, whose streams carry transaction summaries.
+pub(crate) type SummaryStreams = Streams<ReadingCall, ReadingAnswer>;
 
 /// The streams of one service, with its calls and answers; at most one for each connection.
 #[derive(Clone, Debug)]
@@ -124,14 +104,11 @@ impl NodeReader for SummaryStreams {
         &self,
         request: Request<Streaming<ReadingAnswer>>,
     ) -> Result<Response<Self::OfferStream>, Status> {
-        let streams = match summary_version::get(request.metadata()) {
-            SummaryVersion::V1 => &self.v1,
-            SummaryVersion::V2 => &self.v2,
-        };
-        let mut response = streams.serve(request, "readings")?;
-        // Tells the node that it can open the stream of version 2.
-        summary_version::set(response.metadata_mut(), SummaryVersion::V2);
-        Ok(response)
+        // A node of 0.2.0 also offers version 1, and accepts this answer.
+        if !summary_version::is_marked(request.metadata()) {
+            return Err(Status::unimplemented("only version 2 of summaries is requested"));
+        }
+        self.serve(request, "readings")
     }
 }
 

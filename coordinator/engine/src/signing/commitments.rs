@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::id::Purpose;
 use quorate_proto::{
     batch::MAX_CALLS,
@@ -17,9 +16,6 @@ use crate::{
     links::{CallError, Link},
     tasks::join_all,
 };
-
-/// Operators' filters contain this target.
-const LOG_TARGET: &str = "coordinator::signing";
 
 /// Maximum commitments per call, so that they fit under one batch signature and into one answer.
 const PREPARE_MAX: usize = MAX_CALLS;
@@ -73,7 +69,7 @@ impl Signing {
         match self.fetch(key, link, count).await {
             Ok(envelopes) => self.pool_commitments(key, link, envelopes).await,
             Err(error) => {
-                log::debug!(target: LOG_TARGET, node = link.index(), %error, "failed to fetch nonce commitments");
+                tracing::debug!(node = link.index(), %error, "failed to fetch nonce commitments");
             }
         }
     }
@@ -112,7 +108,10 @@ impl Signing {
         for envelope in envelopes.into_iter().take(PREPARE_MAX) {
             let Some(commitment) = PooledCommitment::open(self.links.roster(), key, link, envelope)
             else {
-                log::warn!(target: LOG_TARGET, node = link.index(), "dropped a nonce commitment that does not verify");
+                tracing::warn!(
+                    node = link.index(),
+                    "dropped a nonce commitment that does not verify"
+                );
                 return;
             };
             self.pools.add(key, link, commitment, self.config.nonces_high);

@@ -15,7 +15,6 @@ use std::{
 };
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::{
     Abort, Error,
     ecdsa::{Payload, SigningRequest, combine},
@@ -152,7 +151,7 @@ impl<'a> Run<'a> {
                 (None, None) => break,
             };
             let Some(entry) = entry else {
-                log::warn!(request = %self.job.id, signers = ?set, "timed out waiting for a pool entry");
+                tracing::warn!(request = %self.job.id, signers = ?set, "timed out waiting for a pool entry");
                 self.barred.insert(set);
                 continue;
             };
@@ -471,7 +470,7 @@ impl<'a> Run<'a> {
     /// Handles a signer that returned no envelope. If it accuses another member of the set, that
     /// pair is excluded. Accusations against nodes outside the set are ignored.
     fn lose_signer(&mut self, set: &SignerSet, link: &Link, error: &CallError) {
-        log::info!(request = %self.job.id, task = self.number, node = link.index(), %error, "no signature share from this node");
+        tracing::info!(request = %self.job.id, task = self.number, node = link.index(), %error, "no signature share from this node");
         if let CallError::Refused(failure, _) = error {
             // A missing entry is not the node's fault.
             if is_gone(failure) {
@@ -503,14 +502,14 @@ impl<'a> Run<'a> {
 
     /// Handles a failed combination after all signers have answered.
     fn record_failed_combination(&mut self, set: &SignerSet, error: &Error) {
-        log::error!(request = %self.job.id, task = self.number, signers = ?set, %error, "alert: the signature shares do not combine");
+        tracing::error!(request = %self.job.id, task = self.number, signers = ?set, %error, "alert: the signature shares do not combine");
         let Error::Aborted(abort) = error else {
             self.barred.insert(set.clone());
             return;
         };
         if abort.culprits.is_empty() {
             if self.signing.disputes.failed(set, clock::now_ms()) {
-                log::error!(signers = ?set, "alert: signatures of these signers do not verify; they are not asked together again");
+                tracing::error!(signers = ?set, "alert: signatures of these signers do not verify; they are not asked together again");
             }
             self.barred.insert(set.clone());
             self.tally.observations.unexplained.push(set.clone());

@@ -12,7 +12,6 @@ use std::{
 
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::{
     Error, Misuse, Rejection,
     frost::{
@@ -511,7 +510,7 @@ impl<'a> Run<'a> {
         }
 
         self.tally.record_failure(&link, error);
-        log::info!(request = %self.job.id, node = link.index(), %error, "no share from this node");
+        tracing::info!(request = %self.job.id, node = link.index(), %error, "no share from this node");
         self.drop_out(robust, index)
     }
 

@@ -12,7 +12,7 @@ use std::{
 };
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::{log, store::bookings::Plan};
+use quorate_coordinator_store::store::bookings::Plan;
 use quorate_policy::{
     limit_counter::{CountedQuantity, LimitCounter},
     quota_share::QuotaShare,
@@ -209,7 +209,7 @@ impl Signing {
             Ok(_) => CallError::WrongKind,
             Err(error) => error,
         };
-        log::info!(request = %job.id, node, %error, "no valid reservation proof from this node");
+        tracing::info!(request = %job.id, node, %error, "no valid reservation proof from this node");
         if error.is_refusal(FailureCode::NeedCertificate) {
             self.record_missing_certificate(node, &job.key);
         }

@@ -10,7 +10,6 @@ use super::{
     sql::{Database, Purpose},
     writer::{self, Finish, Job, WriteMonitor},
 };
-use crate::log;
 
 /// Capacity of the writer's queue; further callers wait.
 const QUEUE: usize = 4_096;
@@ -157,7 +156,7 @@ impl Drop for Runner {
         drop(self.jobs.take());
         let written = self.thread.take().map_or(Ok(()), JoinHandle::join);
         if written.is_err() {
-            log::error!("a store thread panicked");
+            tracing::error!("a store thread panicked");
         }
     }
 }
@@ -174,7 +173,7 @@ impl Readers {
     fn close_idle(&self) {
         let idle = core::mem::take(&mut *self.idle.lock());
         if !idle.is_empty() && std::thread::spawn(move || drop(idle)).join().is_err() {
-            log::error!("a store thread panicked");
+            tracing::error!("a store thread panicked");
         }
     }
 

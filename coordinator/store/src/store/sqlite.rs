@@ -23,7 +23,6 @@ use super::{
     runner::{Runner, unavailable},
     sql::{Database, Deferred, Kind, Param, Purpose, RefusedJobs, Row, Value, to_sql},
 };
-use crate::log;
 
 mod copy;
 #[cfg(test)]
@@ -238,7 +237,10 @@ impl Database for GuardedConnection {
         let busy =
             self.connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
         if busy != Ok(false) {
-            log::warn!(?busy, "a write-ahead log stays beside the store: a copy needs both files");
+            tracing::warn!(
+                ?busy,
+                "a write-ahead log stays beside the store: a copy needs both files"
+            );
         }
     }
 }
@@ -281,7 +283,7 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
         return Err(StoreError::Newer { found: applied, known: MIGRATIONS.len() });
     }
     if (1..MIGRATIONS.len()).contains(&applied) {
-        log::info!(
+        tracing::info!(
             from = applied,
             to = MIGRATIONS.len(),
             "bringing the store up to date; a large one takes minutes"

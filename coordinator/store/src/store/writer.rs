@@ -12,7 +12,6 @@ use super::{
     StoreError,
     sql::{Database, Purpose, RefusedJobs},
 };
-use crate::log;
 
 /// Maximum number of jobs per commit, which bounds the wait of the first.
 const GROUP: usize = 128;
@@ -48,10 +47,10 @@ pub(super) fn run(
                 }
             }
             Err(error) => {
-                log::error!(%error, jobs = group.len(), "failed to commit a group of writes");
+                tracing::error!(%error, jobs = group.len(), "failed to commit a group of writes");
                 // Roll back even if `begin` failed: the transaction may be open after a lock timeout.
                 if let Err(error) = db.roll_back() {
-                    log::debug!(%error, "rollback failed; the database rolls back by itself");
+                    tracing::debug!(%error, "rollback failed; the database rolls back by itself");
                 }
                 // If the transaction did not begin, the first job was dropped without running.
                 monitor.failed(group.len().max(1));

@@ -6,7 +6,6 @@ use askama::Template;
 use axum::{http::header, response::IntoResponse as _};
 use governor::Quota;
 use quorate_coordinator_engine::{clock, intake::limit::CallLimit};
-use quorate_coordinator_store::log;
 use quorate_policy::{
     document::Document,
     passkey::{Assertion, AssertionError},
@@ -189,7 +188,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
         Err(failure) => return Err(Problem::from(failure).field("answer.authenticator_data")),
     }
 
-    log::info!(
+    tracing::info!(
         person = holder.person,
         credential = holder.credential,
         suspended = holder.suspended,

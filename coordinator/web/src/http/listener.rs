@@ -20,7 +20,6 @@ use quorate_coordinator_engine::{
     error::RunError,
     intake::{limit::Account, unread::Unread},
 };
-use quorate_coordinator_store::log;
 use quorate_net::http::{HttpService, Limits, Transport, reload_certificate, serve};
 use quorate_tls::{
     acceptor::Monitor,
@@ -84,7 +83,7 @@ impl Listener {
         let tls = config.http_files().map(|files| WebAcceptor::load(files, verifier));
         let tls = tls.transpose().map_err(|error| RunError::Tls(format!("http: {error}")))?;
 
-        log::info!(address = %http.listen, origin = http.origin.as_str(), "listening for http");
+        tracing::info!(address = %http.listen, origin = http.origin.as_str(), "listening for http");
         Ok(Self { socket, tls: tls.map(Arc::new), config: http.clone() })
     }
 
@@ -120,7 +119,7 @@ impl Listener {
             };
             tokio::select! {
                 () = serve(socket, WebService { guard, tls }, limits, stopping.clone()) => {}
-                () = overdue => log::warn!("some http connections did not end in time"),
+                () = overdue => tracing::warn!("some http connections did not end in time"),
             }
         })
     }
@@ -183,17 +182,17 @@ impl HttpService for WebService {
     }
 
     fn log_accept_error(&self, error: &io::Error) {
-        log::warn!(%error, "failed to accept an http connection; will retry");
+        tracing::warn!(%error, "failed to accept an http connection; will retry");
     }
 }
 
 fn reload(tls: &WebAcceptor) -> Result<(), ConfigError> {
     if tls.reload()? {
-        log::info!("new tls files are in use for http");
+        tracing::info!("new tls files are in use for http");
     }
     Ok(())
 }
 
 fn log_reload_error(error: &ConfigError) {
-    log::warn!(%error, "failed to reload the http tls files; keeping the previous ones");
+    tracing::warn!(%error, "failed to reload the http tls files; keeping the previous ones");
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use k256::ecdsa::signature::Verifier as _;
 use quorate_core::envelope::Envelope;
+use quorate_core::roster::Member;
 use quorate_core::transcript::{self, Tag};
 use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex, split};
@@ -19,7 +20,6 @@ use crate::attempt::{Progress, propose};
 use crate::message::{AttemptId, Body, ChannelRequest, Message, Step};
 use crate::node::{Callback, Node};
 use crate::signing_attempt::{AttemptEvent, submit};
-use crate::tls::{Peer, Protocol};
 use crate::{
     Action, Card, Committee, Error, ExistingPublicKey, Host, Item, Members, Purpose, Request,
     Scheme, Signed, StoreKey, lock, network,
@@ -37,8 +37,6 @@ type Filter = Box<dyn FnMut(u16, u16, &mut Body) -> bool + Send>;
 pub(super) struct Wire {
     pub(super) filter: Option<Filter>,
     pub(super) log: Vec<(u16, u16, Body)>,
-    /// The member whose new links have the protocol of 0.1.7.
-    pub(super) outdated: Option<u16>,
 }
 
 pub(super) struct Cluster {
@@ -355,8 +353,8 @@ pub(super) async fn advance(seconds: u32) {
 }
 
 /// The result of a handshake with the member that `node` lists at `index`.
-pub(super) fn listed_peer(node: &Node, index: u16) -> Peer {
-    Peer { member: *node.members().get(index).unwrap(), protocol: Protocol::Current }
+pub(super) fn listed_peer(node: &Node, index: u16) -> Member {
+    *node.members().get(index).unwrap()
 }
 
 async fn link(wire: Arc<Mutex<Wire>>, one: Arc<Node>, other: Arc<Node>) {
@@ -364,10 +362,8 @@ async fn link(wire: Arc<Mutex<Wire>>, one: Arc<Node>, other: Arc<Node>) {
     let (other_stream, other_proxy) = duplex(1 << 16);
     let (from_one, to_one) = split(one_proxy);
     let (from_other, to_other) = split(other_proxy);
-    let is_outdated = lock(&wire).outdated.is_some_and(|it| it == one.index || it == other.index);
-    let protocol = if is_outdated { Protocol::Previous } else { Protocol::Current };
     for (node, remote, stream) in [(&one, &other, one_stream), (&other, &one, other_stream)] {
-        let peer = Peer { protocol, ..listed_peer(node, remote.index) };
+        let peer = listed_peer(node, remote.index);
         tokio::spawn(network::serve(Arc::clone(node), peer, stream));
     }
     tokio::select! {

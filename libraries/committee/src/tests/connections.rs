@@ -15,7 +15,7 @@ use super::cluster::{Cluster, ED25519, item, listed_peer, policy, settle};
 use crate::message::{
     AttemptId, Body, ChannelRequest, ChannelStep, ItemPosition, Message, Proposal, Step,
 };
-use crate::tls::{self, Peer, Protocol, TlsIdentity};
+use crate::tls::{self, TlsIdentity};
 use crate::{
     Action, Batch, Committee, ErrorKind, ExistingKey, Host, Members, Purpose, Request, fuzzing,
     network,
@@ -43,7 +43,7 @@ fn offering(client: &ClientConfig, protocols: &[&str]) -> ClientConfig {
 }
 
 /// The member that the server sees, if both sides complete the handshake.
-async fn handshake(client: ClientConfig, server: &Host, accepted: &[Member]) -> Option<Peer> {
+async fn handshake(client: ClientConfig, server: &Host, accepted: &[Member]) -> Option<Member> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let accept = async { identity(server).accept(listener.accept().await?.0, accepted).await };
@@ -52,26 +52,23 @@ async fn handshake(client: ClientConfig, server: &Host, accepted: &[Member]) -> 
 }
 
 #[tokio::test]
-async fn a_member_connects_only_with_the_current_or_the_previous_protocol() {
+async fn a_member_connects_only_with_the_current_protocol() {
     let (cluster, [first, _, third, _]) = hosts().await;
     let members = cluster.members();
     let accepted = [*members.get(1).unwrap()];
     let current = identity(&first).client(members.get(3).unwrap()).unwrap();
-    let previous = offering(&current, &["quorate-committee/2", "quorate-committee/1"]);
-    for (client, protocol) in [(current.clone(), Protocol::Current), (previous, Protocol::Previous)]
-    {
-        assert_eq!(handshake(client, &third, &accepted).await.unwrap().protocol, protocol);
-    }
+    let of_0_2_0 = offering(&current, &["quorate-committee/3", "quorate-committee/2"]);
+    assert!(handshake(of_0_2_0, &third, &accepted).await.is_some());
 
     // The dialling end gets the same alert from an outdated listener.
-    let outdated = offering(&current, &["quorate-committee/1"]);
+    let outdated = offering(&current, &["quorate-committee/2", "quorate-committee/1"]);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let accept = async { identity(&third).accept(listener.accept().await?.0, &accepted).await };
     let (dialled, accepted) = tokio::join!(tls::connect(outdated, &address), accept);
     for error in [dialled.unwrap_err(), accepted.unwrap_err()] {
         assert_eq!(error.kind(), io::ErrorKind::Unsupported);
-        assert!(error.to_string().ends_with("upgrade it"), "{error}");
+        assert!(error.to_string().contains("upgrade the committee through 0.2.0"), "{error}");
     }
 }
 
@@ -83,7 +80,7 @@ async fn only_the_listed_keys_connect() {
     let client = |host| identity(host).client(members.get(3).unwrap()).unwrap();
     for (host, seen) in [(&first, Some(1)), (&second, Some(2)), (&third, None), (&unknown, None)] {
         let peer = handshake(client(host), &third, &accepted).await;
-        assert_eq!(peer.map(|peer| peer.member.index.get()), seen);
+        assert_eq!(peer.map(|peer| peer.index.get()), seen);
     }
 
     for impostor in [&first, &second, &unknown] {
@@ -195,7 +192,7 @@ async fn unfinished_handshakes_keep_no_member_out() {
     for _ in 0..40 {
         silent.push(TcpStream::connect(&address).await.unwrap());
     }
-    let (_, mut stream) = tls::connect(client, &address).await.unwrap();
+    let mut stream = tls::connect(client, &address).await.unwrap();
     assert_eq!(stream.read_u32().await.unwrap(), 0);
     timeout(Duration::from_secs(60), silent[0].read_u8()).await.unwrap().unwrap_err();
 }

@@ -90,19 +90,14 @@ async fn a_callback_that_approves_everything_admits_no_other_key() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_import_takes_no_name_of_a_generated_key_and_needs_upgraded_members() {
+async fn an_import_takes_no_name_of_a_generated_key() {
     let mut cluster = Cluster::new().await;
     let key = ed25519_key();
-    for name in [ED25519, "new"] {
-        cluster.imports.insert(name.to_owned(), key.public().clone());
-    }
-    lock(&cluster.wire).outdated = Some(3);
+    cluster.imports.insert(ED25519.to_owned(), key.public().clone());
     let cluster = cluster.start_all().await;
 
-    for (name, cause) in [(ED25519, "is another key"), ("new", "member 3 runs version 0.1.7")] {
-        let error = cluster.host(1).import(name, &key).await.unwrap_err();
-        assert!(error.to_string().contains(cause), "{error}");
-    }
+    let error = cluster.host(1).import(ED25519, &key).await.unwrap_err();
+    assert!(error.to_string().contains("is another key"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -173,13 +168,6 @@ async fn one_dealer_can_neither_hide_nor_invent_an_import() {
     }
 
     lock(&cluster.wire).filter = None;
-    lock(&cluster.wire).outdated = Some(2);
-    cluster.reconnect(1, 2).await;
-    let error = cluster.host(1).replace("imported").await.unwrap_err();
-    assert!(error.to_string().contains("upgrade it first"), "{error}");
-
-    lock(&cluster.wire).outdated = None;
-    cluster.reconnect(1, 2).await;
     cluster.host(1).replace_all().await.unwrap();
     cluster.host(2).generate(ED25519, Purpose::Ed25519).await.unwrap();
     assert!(cluster.node(2).key("imported").unwrap().is_imported);

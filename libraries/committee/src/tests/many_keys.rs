@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::cluster::{Cluster, advance, has_kind, is_reply, item, policy, settle};
 use crate::message::{AttemptId, Body, ChannelRequest, ChannelStep, Message, Step};
 use crate::node::Callback;
-use crate::{Action, ErrorKind, Purpose, Request, lock};
+use crate::{Action, ErrorKind, Request, lock};
 
 fn is_hello(body: &Body) -> bool {
     matches!(body, Body::Channel(ChannelRequest { step: ChannelStep::Open(_), .. }))
@@ -42,21 +42,6 @@ async fn each_key_keeps_its_channel_and_all_share_a_round_trip() {
     let _attempts: JoinSet<_> = names.iter().map(|name| cluster.attempt(1, 2, name)).collect();
     sleep(Duration::from_millis(100)).await;
     assert_eq!(cluster.sent(2, is_reply), 20, "no round waits for another's reply");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_member_of_the_previous_release_gets_only_messages_that_it_knows() {
-    let (cluster, names) = Cluster::with_keys(17).await;
-    lock(&cluster.wire).outdated = Some(2);
-    let cluster = cluster.start_all().await;
-    sign_all(&cluster, &names).await;
-    assert_eq!(cluster.node(2).signers.count_channels(1).await, 16);
-    cluster.host(1).refresh_all().await.unwrap();
-
-    let id = AttemptId { proposer: 1, nonce: [0; 16] };
-    let is_unknown = |body: &Body| Message { id, body: body.clone() }.encode()[18] > 11;
-    assert_eq!([1, 3].map(|sender| cluster.sent(sender, is_unknown)), [0, 0]);
-    assert_eq!(epochs(&cluster, 2, &names), [1; 17]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -170,28 +155,4 @@ async fn slow_callbacks_do_not_shrink_the_batches() {
     cluster.restart_with(2, slow).await.unwrap();
     cluster.host(1).replace_all().await.unwrap();
     assert_eq!(cluster.sent(1, is_start), 4, "two batches for each peer");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_batch_is_split_for_an_outdated_member_that_connects_late() {
-    let mut cluster = Cluster::empty().start_all().await;
-    cluster.stop(3).await;
-    let host = cluster.host(1);
-    let names = ["one", "two"].map(str::to_owned);
-    let call = tokio::spawn(async move { host.generate_all(&names, Purpose::Ed25519).await });
-    settle().await;
-
-    lock(&cluster.wire).outdated = Some(3);
-    cluster.restart(3).await;
-    call.await.unwrap().unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_host_joins_no_batch_that_would_end_its_link_to_an_outdated_member() {
-    let (cluster, names) = Cluster::with_keys(2).await;
-    lock(&cluster.wire).outdated = Some(2);
-    cluster.reconnect(1, 2).await;
-    cluster.host(3).refresh_all().await.unwrap_err();
-    assert_eq!(cluster.sent(1, |body| !matches!(body, Body::Cancel { .. })), 0);
-    assert_eq!(epochs(&cluster, 1, &names), [0; 2]);
 }

@@ -73,6 +73,8 @@ impl Asset {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// EIP-55's first example.
@@ -112,7 +114,7 @@ mod tests {
             "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAeD",
         ] {
             let correction = Address::read(text).unwrap_err();
-            assert!(matches!(correction, SpellingError::Checksum(_)), "{text}");
+            assert_matches!(correction, SpellingError::Checksum(_), "{text}");
             let said = correction.to_string();
             let (warning, advice) = said.split_once("0x").unwrap();
             assert!(warning.contains("typing error") && advice.contains("only if"));

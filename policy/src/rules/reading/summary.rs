@@ -1,7 +1,7 @@
 //! The two versions of a request's summary, and the rule by which approvals of either count.
 //!
 //! Version 2 describes the request as the policy evaluates it. Version 1 remains valid for
-//! stored approvals, and for those of clients of release 0.1.7.
+//! approvals that earlier releases stored.
 //!
 //! A *summary* is the lines that an approver reads and signs: *headlines* with the policy's names,
 //! then *details* with the whole effect. An *intent* is a request as its initiator signed it.
@@ -152,15 +152,6 @@ impl Summaries {
             None
         };
         Ok(Self { v1, v2 })
-    }
-
-    /// Returns the preferred version, or version 2 if only that one counts.
-    #[must_use]
-    pub const fn get(&self, preferred: SummaryVersion) -> &Summary {
-        match (preferred, &self.v1) {
-            (SummaryVersion::V1, Some(v1)) => v1,
-            _ => &self.v2,
-        }
     }
 
     /// Like [`TransactionSummary::check`], for either version. Returns the version that the vote

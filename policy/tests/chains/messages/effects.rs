@@ -1,5 +1,7 @@
 //! The effects of typed data: permits and Safe transactions.
 
+use std::assert_matches;
+
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Kind};
 use quorate_policy::message::MessageRefusal;
@@ -170,7 +172,7 @@ fn a102_the_zksync_batch_contracts_count_only_on_their_chains() {
         };
         assert_eq!(transfers(324), Ok(2));
         let on_ethereum = transfers(1);
-        assert!(matches!(on_ethereum, Err(DecodeError::Message(MessageRefusal::Delegate { .. }))));
+        assert_matches!(on_ethereum, Err(DecodeError::Message(MessageRefusal::Delegate { .. })));
     }
 }
 

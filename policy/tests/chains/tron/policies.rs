@@ -1,5 +1,7 @@
 //! Tron under a policy: limits, expiration, fees, calls, shared keys and deposit addresses.
 
+use std::assert_matches;
+
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::Asset;
 use quorate_policy::document::Document;
@@ -85,7 +87,7 @@ fn the_expiration_is_bounded_by_the_clock() {
     assert_eq!(denial(verdict(ALLOW, NOW)), [Code::FromTheFuture]);
     assert_eq!(denial(verdict(ALLOW, NOW + 52 * HOUR)), [Code::FromTheFuture]);
     approved(verdict(ALLOW, NOW + 53 * HOUR));
-    assert!(matches!(verdict(&delayed("53h"), NOW), Verdict::Needs(_)));
+    assert_matches!(verdict(&delayed("53h"), NOW), Verdict::Needs(_));
 }
 
 #[test]

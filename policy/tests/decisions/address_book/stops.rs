@@ -1,5 +1,7 @@
 //! Whether a stop is in force, and the nonce and quota of removals.
 
+use std::assert_matches;
+
 use quorate_policy::records::book::stops::StopError;
 use quorate_policy::statement::NamedUnfreeze;
 use quorate_testkit::edit::EditText as _;
@@ -149,6 +151,6 @@ fn only_removals_of_nothing_and_padding_use_the_quota() {
     }
     book = padded(&restarted(&book), 999, 0).unwrap();
     book = restarted(&padded(&book, 300, 6_000).unwrap());
-    assert!(matches!(padded(&book, 301, 6_000), Err(AddressBookError::Full { .. })));
+    assert_matches!(padded(&book, 301, 6_000), Err(AddressBookError::Full { .. }));
     assert!(padded(&book, 301, 3).is_ok());
 }

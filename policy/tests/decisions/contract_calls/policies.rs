@@ -1,5 +1,7 @@
 //! Parsing, linting, classifying and describing rules for contract calls.
 
+use std::assert_matches;
+
 use quorate_policy::compare::compare;
 use quorate_policy::document::Document;
 use quorate_policy::governance::{Change, check_tightening, classify};
@@ -185,6 +187,6 @@ fn lint_reports_what_limits_do_not_count() {
         (define(PAY, &pinned, ROLES), &format!("nothing limits how much of {USDC_ASSET}")),
     ] {
         let found = findings(&(rule + limit));
-        assert!(matches!(&found[..], [only] if only.contains(expected)), "{expected}: {found:?}");
+        assert_matches!(&found[..], [only] if only.contains(expected), "{expected}: {found:?}");
     }
 }

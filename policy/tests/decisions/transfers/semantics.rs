@@ -1,5 +1,7 @@
 //! Rules for wrapped SOL, passkeys' transfers and stake merges, and changes of those rules.
 
+use std::assert_matches;
+
 use quorate_policy::evaluate::explanation::explain_with;
 use quorate_policy::evaluate::{Explanation, explain};
 use quorate_policy::governance::{Change, check_tightening, classify};
@@ -181,7 +183,7 @@ fn receipts_of_older_builds_verify_only_under_policies_that_those_builds_read() 
                 explain_with((document, hash), keys, &signed, &[], &facts, &party.first_seen);
             assert_eq!(matches!(receipt, Explanation::WouldSign { .. }), verifies, "{receipt:?}");
             let dry_run = explain(document, hash, keys, &signed, &[], &facts);
-            assert!(matches!(dry_run, Explanation::Denied(_)), "{dry_run:?}");
+            assert_matches!(dry_run, Explanation::Denied(_));
         }
     }
 }

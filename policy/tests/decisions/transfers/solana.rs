@@ -1,5 +1,7 @@
 //! Transfers on Solana, and their markers.
 
+use std::assert_matches;
+
 use quorate_policy::evaluate::Explanation;
 use quorate_policy::evaluate::explanation::explain_with;
 use quorate_policy::payload::{RoundEnd, round_id};
@@ -179,6 +181,6 @@ fn a_later_round_has_the_same_marker_except_in_old_receipts() {
         };
         let policy = (party.policy.document(), party.policy.hash());
         let receipt = explain_with(policy, &*party.keys, &signed, &[], &facts, &party.first_seen);
-        assert!(matches!(receipt, Explanation::WouldSign { .. }), "{receipt:?}");
+        assert_matches!(receipt, Explanation::WouldSign { .. });
     }
 }

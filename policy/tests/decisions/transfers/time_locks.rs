@@ -2,6 +2,8 @@
 //!
 //! `NOW` is Tuesday, 1 December 2026, at 01:00 in Berlin.
 
+use std::assert_matches;
+
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use quorate_policy::compare::{cautions, compare};
 use quorate_policy::conflict::ConflictKey;
@@ -318,7 +320,7 @@ fn only_a_fee_bump_of_a_signed_payment_skips_the_hours() {
         assert!(is_approved(&decide(&bump, true)));
         assert_eq!(not_before(&decide(&bump, false)), OPENING);
     }
-    assert!(matches!(decide(&transfer, true), Verdict::Needs(needs) if is_ready(&needs)));
+    assert_matches!(decide(&transfer, true), Verdict::Needs(needs) if is_ready(&needs));
 
     for other in [coins(DESK, 6, 0), coins(OTHER, 5, 0), coins(DESK, 5, 1)] {
         assert_eq!(not_before(&decide(&dearer(other), true)), OPENING);

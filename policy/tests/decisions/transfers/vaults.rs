@@ -1,5 +1,7 @@
 //! Vaults: limits count only the fee of a plain payment to one.
 
+use std::assert_matches;
+
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use quorate_policy::chain::{BitcoinAddress, BitcoinScript, Network};
 use quorate_policy::document::Document;
@@ -81,7 +83,7 @@ impl Party {
     #[track_caller]
     pub(super) fn assert_counts_only_fee(&self, signed: &SignedIntent) {
         let counted = self.counted(signed);
-        assert!(matches!(counted[..], [(None, _)]), "{counted:?}");
+        assert_matches!(counted[..], [(None, _)], "{counted:?}");
     }
 
     fn shows_vault(&self, signed: &SignedIntent) -> bool {

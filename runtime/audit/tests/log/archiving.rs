@@ -1,5 +1,7 @@
 //! Moving old entries to archives.
 
+use std::assert_matches;
+
 use audit::{Error, Query, Reader, archive};
 
 use super::cosigning::{ask, witness};
@@ -61,7 +63,7 @@ async fn an_archived_log_is_still_written_searched_and_cosigned() {
     log.close().unwrap();
     assert_eq!(fs::metadata(dir.path().join("index")).unwrap().len(), 8 * 1101);
     assert_eq!([&*first, &second, dir.path()].map(verified), [0..768, 768..1024, 1024..1101]);
-    assert!(matches!(Log::open(&second, key(0), options()), Err(Error::Damaged { .. })));
+    assert_matches!(Log::open(&second, key(0), options()), Err(Error::Damaged { .. }));
 }
 
 #[tokio::test]
@@ -144,14 +146,13 @@ async fn only_an_empty_folder_or_the_latest_archive_is_written() {
 
     let rewritten = open(fork.path(), 1);
     fill(&rewritten, 1000..1900).await;
-    assert!(matches!(moved(fork.path(), old.path(), 600), Err(Error::Damaged { .. })));
+    assert_matches!(moved(fork.path(), old.path(), 600), Err(Error::Damaged { .. }));
     let attached = rewritten.reader().unwrap().attach(&Reader::open(old.path()).unwrap());
-    assert!(matches!(attached, Err(Error::Damaged { .. })));
+    assert_matches!(attached, Err(Error::Damaged { .. }));
 
-    let mut rival =
-        || assert!(matches!(moved(dir.path(), used.path(), 800), Err(Error::Locked(_))));
+    let mut rival = || assert_matches!(moved(dir.path(), used.path(), 800), Err(Error::Locked(_)));
     archive(dir.path(), new.path(), 512, &mut rival).unwrap();
-    assert!(matches!(moved(dir.path(), other_dir.path(), 800), Err(Error::Locked(_))));
+    assert_matches!(moved(dir.path(), other_dir.path(), 800), Err(Error::Locked(_)));
     fs::write(used.path().join("notes"), "").unwrap();
     for (from, to) in [
         (dir.path(), old.path()),
@@ -160,7 +161,7 @@ async fn only_an_empty_folder_or_the_latest_archive_is_written() {
         (other_dir.path(), new.path()),
         (new.path(), old.path()),
     ] {
-        assert!(matches!(moved(from, to, 800), Err(Error::Unsuitable { .. })), "{to:?}");
+        assert_matches!(moved(from, to, 800), Err(Error::Unsuitable { .. }), "{to:?}");
     }
     assert_eq!([old.path(), new.path(), dir.path()].map(verified), [0..256, 256..512, 512..800]);
 }

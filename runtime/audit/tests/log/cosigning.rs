@@ -1,5 +1,7 @@
 //! Witnesses and proofs.
 
+use std::assert_matches;
+
 use audit::{Checkpoint, Cosignature, CosigningRefusal, Error, Invalid, Offer, Proof, Witness};
 
 use super::*;
@@ -79,7 +81,7 @@ async fn tampered_proof_never_proves_another_entry() {
     let outsiders = Trust::new("c-01", [(1, identity(2).verifying_key().to_bytes())]);
     let elsewhere = Trust::new("c-02", [(1, identity(1).verifying_key().to_bytes())]);
     for trust in [outsiders, elsewhere] {
-        assert!(matches!(proof.verify(&trust), Err(Invalid::Untrusted(_))));
+        assert_matches!(proof.verify(&trust), Err(Invalid::Untrusted(_)));
     }
 }
 
@@ -95,7 +97,7 @@ async fn a_log_that_was_rolled_back_is_never_cosigned_again() {
     drop((node, own));
     let own = open(folder.path(), 2);
     let node = Witness::open(&own).unwrap();
-    assert!(matches!(Witness::open(&own), Err(Error::Locked(_))));
+    assert_matches!(Witness::open(&own), Err(Error::Locked(_)));
     for more in [100..104, 104..110] {
         fill(&back, more).await;
         assert_eq!(ask(&back, &node), Err(CosigningRefusal::Fork { first: false }));
@@ -118,7 +120,7 @@ async fn a_relay_cannot_frame_a_log() {
     let old = log.offer(&log.checkpoint(), None).unwrap();
     fill(&log, 3..7).await;
     let held = ask(&log, &node).unwrap();
-    assert!(matches!(node.cosign(&old, &trust(), 0), Err(CosigningRefusal::Stale { .. })));
+    assert_matches!(node.cosign(&old, &trust(), 0), Err(CosigningRefusal::Stale { .. }));
     let again = log.offer(old.checkpoint(), Some(held.checkpoint())).unwrap();
     assert_eq!(node.cosign(&again, &trust(), 0).unwrap().checkpoint().size(), 7);
 
@@ -127,7 +129,7 @@ async fn a_relay_cannot_frame_a_log() {
     let mut spoiled = serde_json::to_value(&offer).unwrap();
     spoiled["proof"].as_array_mut().unwrap().pop();
     let refusal = node.cosign(&spoiled.to_string().parse().unwrap(), &trust(), 0);
-    assert!(matches!(refusal, Err(CosigningRefusal::Invalid(_))));
+    assert_matches!(refusal, Err(CosigningRefusal::Invalid(_)));
     let made_up = held.checkpoint().to_string().replace("\n7\n", "\n70\n");
     assert!(log.offer(&log.checkpoint(), Some(&made_up.parse().unwrap())).is_err());
     assert_eq!(node.forks(), []);
@@ -140,13 +142,10 @@ fn only_other_nodes_of_the_cluster_count() {
     for party in [0, 1, 4] {
         let (_folder, _own, node) = witness(party);
         let taken = log.cosigned(&node.cosign(&offer, &trust(), 0).unwrap(), &trust());
-        assert!(matches!(taken, Err(Error::Invalid(Invalid::Untrusted(_)))), "{party}");
+        assert_matches!(taken, Err(Error::Invalid(Invalid::Untrusted(_))), "{party}");
     }
     let ((_other, outsider), node) = (fresh(4), witness(2));
-    assert!(matches!(
-        ask(&outsider, &node.2),
-        Err(CosigningRefusal::Invalid(Invalid::Untrusted(_)))
-    ));
+    assert_matches!(ask(&outsider, &node.2), Err(CosigningRefusal::Invalid(Invalid::Untrusted(_))));
 }
 
 #[test]

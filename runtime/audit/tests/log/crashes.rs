@@ -1,5 +1,6 @@
 //! Crashes, tampering and disk failures.
 
+use std::assert_matches;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -156,13 +157,13 @@ async fn a_folder_has_one_writer_and_one_key() {
     let (dir, log) = fresh(1);
     let again =
         |party| Log::open(dir.path(), key(party), options()).map(|log| log.origin().clone());
-    assert!(matches!(again(1), Err(Error::Locked(_))));
+    assert_matches!(again(1), Err(Error::Locked(_)));
     log.close().unwrap();
     assert_eq!(log.append(entry(0)).durable().await, Err(Error::Closed));
-    assert!(matches!(again(2), Err(Error::OtherKey(_))));
+    assert_matches!(again(2), Err(Error::OtherKey(_)));
     assert_eq!(again(1).as_ref(), Ok(log.origin()));
     assert_ne!(fresh(1).1.origin(), log.origin());
-    assert!(matches!(Reader::open(&dir.path().join("none")), Err(Error::NoLog(_))));
+    assert_matches!(Reader::open(&dir.path().join("none")), Err(Error::NoLog(_)));
 }
 
 /// A folder in place of the next file makes writes fail even for root.
@@ -181,12 +182,12 @@ async fn disk_failure_counts_lost_entries_and_recovers_without_restart() {
         let log = Log::open(dir.path(), key(1), options).unwrap();
         let first = log.append(entry(0)).durable().await;
         assert_eq!(first.is_err(), obstacle == "journal.new", "{first:?}");
-        assert!(matches!(log.flush().await, Err(Error::Io { .. })));
+        assert_matches!(log.flush().await, Err(Error::Io { .. }));
 
         let large = |n| entry(n).with("filler", "x".repeat(60_000));
         let taken: Vec<_> = (1..=10).filter_map(|n| log.append(large(n)).index()).collect();
         assert_eq!(taken, [1, 2, 3, 4]);
-        assert!(matches!(log.append_marked(large(11), 1), Err(Error::Full)));
+        assert_matches!(log.append_marked(large(11), 1), Err(Error::Full));
         let statistics = log.statistics();
         assert_eq!((statistics.lost, statistics.published, log.mark()), (6, 0, None));
         assert!(statistics.failures > 0 && statistics.failing.is_some());

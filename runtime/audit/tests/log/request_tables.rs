@@ -1,5 +1,6 @@
 //! Finding a request's entries through the request tables.
 
+use std::assert_matches;
 use std::path::PathBuf;
 
 use audit::{Error, Query, Reader, archive};
@@ -140,6 +141,6 @@ async fn verify_reports_a_table_that_hides_an_entry() {
         let table = tables(spoiled.path()).remove(0);
         edit(&table, change);
         let result = Reader::open(spoiled.path()).unwrap().verify();
-        assert!(matches!(result, Err(Error::Damaged { path, .. }) if path == table));
+        assert_matches!(result, Err(Error::Damaged { path, .. }) if path == table);
     }
 }

@@ -1,4 +1,6 @@
 //! Tests of two tunnels with a malicious relay between them.
+use std::assert_matches;
+
 use proptest::prelude::*;
 use rustls::{
     ConnectionTrafficSecrets,
@@ -177,7 +179,7 @@ fn a71_a_peer_with_another_key_is_refused_by_either_side() {
     assert_eq!(failed.error, TunnelError::WrongPeer);
     // The unknown party receives only an alert.
     let told = dialler.feed(&failed.send).unwrap_err();
-    assert!(matches!(told.error, TunnelError::Tls(_)));
+    assert_matches!(told.error, TunnelError::Tls(_));
 }
 
 #[test]
@@ -192,7 +194,7 @@ fn a71_a_copied_certificate_is_no_use_without_its_key() {
     let answer = acceptor.feed(&first).unwrap();
     let finish = dialler.feed(&answer.send).unwrap();
     let failed = acceptor.feed(&finish.send).unwrap_err();
-    assert!(matches!(failed.error, TunnelError::Tls(_)));
+    assert_matches!(failed.error, TunnelError::Tls(_));
     assert!(!acceptor.is_established());
 }
 
@@ -216,8 +218,8 @@ fn two_diallers_end_with_an_error_and_two_acceptors_stay_silent() {
     let b = identity(2);
     let (mut left, from_left) = Tunnel::dial(&a, b.public()).unwrap();
     let (mut right, from_right) = Tunnel::dial(&b, a.public()).unwrap();
-    assert!(matches!(left.feed(&from_right).unwrap_err().error, TunnelError::Tls(_)));
-    assert!(matches!(right.feed(&from_left).unwrap_err().error, TunnelError::Tls(_)));
+    assert_matches!(left.feed(&from_right).unwrap_err().error, TunnelError::Tls(_));
+    assert_matches!(right.feed(&from_left).unwrap_err().error, TunnelError::Tls(_));
     let mut waiting = Tunnel::accept(&a, b.public()).unwrap();
     assert!(waiting.send(b"m").unwrap().is_empty() && !waiting.is_established());
 }
@@ -280,7 +282,7 @@ fn a77_changing_any_byte_of_a_record_ends_the_session_without_plaintext() {
                 assert!(acceptor.feed(&next).is_err());
             }
             (_, Err(failed)) => {
-                assert!(matches!(failed.error, TunnelError::Tls(_)), "{position} {failed:?}");
+                assert_matches!(failed.error, TunnelError::Tls(_), "{position} {failed:?}");
                 assert_eq!(acceptor.feed(&bytes).unwrap_err().error, TunnelError::Ended);
             }
             (_, Ok(fed)) => panic!("position {position} was accepted: {fed:?}"),
@@ -349,7 +351,7 @@ fn a77_a_repeated_dropped_or_reordered_record_ends_the_session() {
                 }
             }
         }
-        assert!(matches!(end, Some(TunnelError::Tls(_))), "{order:?}");
+        assert_matches!(end, Some(TunnelError::Tls(_)), "{order:?}");
         // Only an intact prefix was delivered.
         assert!(got.iter().zip(0..).all(|(m, n)| m.as_slice() == [n; 40]), "{order:?}");
     }
@@ -468,7 +470,7 @@ fn close_inside_a_message_is_reported_as_truncation() {
 fn forged_close_is_not_a_clean_close() {
     let alert = [21, 3, 3, 0, 2, 1, 0];
     let (_, mut acceptor, _) = established();
-    assert!(matches!(acceptor.feed(&alert).unwrap_err().error, TunnelError::Tls(_)));
+    assert_matches!(acceptor.feed(&alert).unwrap_err().error, TunnelError::Tls(_));
     // Before keys are agreed, the alert is ignored.
     let (mut dialler, mut acceptor, first) = pair();
     assert!(!dialler.feed(&alert).unwrap().closed && !dialler.is_ended());
@@ -580,10 +582,10 @@ fn a78_a_handshake_with_a_zero_key_share_is_refused_by_both_sides() {
         flight
     };
     let (_, mut acceptor, first) = start();
-    assert!(matches!(acceptor.feed(&zeroed(&first)).unwrap_err().error, TunnelError::Tls(_)));
+    assert_matches!(acceptor.feed(&zeroed(&first)).unwrap_err().error, TunnelError::Tls(_));
     let (mut dialler, mut acceptor, first) = start();
     let answer = acceptor.feed(&first).unwrap().send;
-    assert!(matches!(dialler.feed(&zeroed(&answer)).unwrap_err().error, TunnelError::Tls(_)));
+    assert_matches!(dialler.feed(&zeroed(&answer)).unwrap_err().error, TunnelError::Tls(_));
     // Unchanged, the same flights lead to a session.
     let (mut dialler, mut acceptor, first) = start();
     let answer = acceptor.feed(&first).unwrap().send;

@@ -315,7 +315,6 @@ impl Resharer {
             return Err(NodeRefusal::malformed("an order has at most 64 statements"));
         }
         if !request.has_possession_proofs() {
-            // On this code, a coordinator of 0.1.7 adds the proofs to its next attempt.
             return Err(NodeRefusal::new(
                 FailureCode::Version,
                 "this node requires proofs of possession, and the reshare request has none",

@@ -3,8 +3,6 @@
 //!
 //! A *stop* is a record that only forbids, such as a freeze or a suspension.
 
-use prost::Message;
-use quorate_proto::v1::Records;
 use serde_json::Value;
 
 /// The result of submitting one record.
@@ -67,20 +65,6 @@ impl RecordAnswer {
     pub(crate) fn new(outcome: RecordOutcome, detail: impl core::fmt::Display) -> Self {
         Self { outcome, line: format!("{}: {detail}", outcome.label()) }
     }
-}
-
-/// The fields that a submission has in addition to those of [`Records`].
-#[derive(Message)]
-struct SubmissionOptions {
-    #[prost(bool, tag = "1000")]
-    wants_outcomes: bool,
-}
-
-/// Encodes records as a submission. It asks for outcomes, without which a node of 0.1.7 answers in
-/// plain text.
-#[must_use]
-pub fn encode_submission(records: &Records) -> Vec<u8> {
-    [records.encode_to_vec(), SubmissionOptions { wants_outcomes: true }.encode_to_vec()].concat()
 }
 
 /// Encodes the answer to a submission as one line of JSON.

@@ -16,14 +16,10 @@
 //! meaning, and the format of kind 5 is fixed, so that every build can read it.
 
 use quorate_node_state::codec::{Malformed, Reader, Writer};
-use quorate_proto::versions::{TooFarApart, Versions};
+use quorate_proto::versions::{TooFarApart, UPGRADE_PATHS, Versions};
 
 /// First byte of a version announcement.
 pub(crate) const VERSIONS: u8 = 5;
-
-/// The ways to upgrade a cluster whose build has no frame version in common with this one.
-pub(crate) const UPGRADE_PATHS: &str =
-    "a cluster older than 0.1.7 upgrades through 0.1.7, or with all hosts stopped";
 
 /// Describes why this node refuses `other`, and which of the two to upgrade.
 pub(crate) fn describe_mismatch(apart: &TooFarApart, other: &str) -> String {

@@ -27,9 +27,6 @@ use super::decision::Decision;
 use super::replication::{MAX_RECORDS, Unaccepted};
 use crate::identity::{IdentitySigner, LocalNode};
 
-/// The target by which released log filters select these events.
-const LOG_TARGET: &str = "signer_node::engine::state::governance::batch";
-
 /// Bytes of a response reserved for other nodes' attestations.
 const ATTESTATION_BYTES: usize = 256 << 10;
 
@@ -197,7 +194,7 @@ pub fn decode_batch(local: &LocalNode, call: &Records) -> (Vec<GovernanceRecord>
     let shown = shown.filter_map(|record| match GovernanceRecord::try_from(record) {
         Ok(record) => Some(record),
         Err(failure) => {
-            tracing::warn!(target: LOG_TARGET, reason = failure.message, "ignoring a malformed governance record");
+            tracing::warn!(reason = failure.message, "ignoring a malformed governance record");
             None
         }
     });

@@ -22,9 +22,6 @@ use super::Governance;
 use super::refused::RefusedRecords;
 use crate::time::{MAX_SKEW, NowExt as _, WallTime};
 
-/// The target by which released log filters select these events.
-const LOG_TARGET: &str = "signer_node::engine::state::governance::replication";
-
 /// First byte of a message about records.
 pub const RECORDS: u8 = 4;
 
@@ -92,7 +89,7 @@ impl ReplicationState {
             let kind = disagreement.kind;
             let node = disagreement.node;
             if self.disagreements.insert(record, disagreement).is_none() {
-                tracing::warn!(target: LOG_TARGET, %record, ?kind, node, "another node has applied a governance record that this node has not accepted");
+                tracing::warn!(%record, ?kind, node, "another node has applied a governance record that this node has not accepted");
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Policy documents, freezes and unfreezes.
 
+use std::assert_matches;
+
 use quorate_cluster_testkit::people::{
     machine_table, person_tables, sign_statement, signed_policy,
 };
@@ -112,7 +114,7 @@ impl Cluster {
         for node in self.running() {
             let answer =
                 self.call(node, Call::InstallPolicy(self.signed_policy(text, names))).await;
-            assert!(matches!(answer, Ok(Answer::PolicyState(_))), "{answer:?}");
+            assert_matches!(answer, Ok(Answer::PolicyState(_)));
         }
         self.certify().await;
         self.engine(self.running().last().unwrap()).status().policy.unwrap()

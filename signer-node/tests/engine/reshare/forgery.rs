@@ -1,6 +1,8 @@
 //! Certificates forged with the identity keys of former holders, and an operator's recovery from
 //! them.
 
+use std::assert_matches;
+
 use quorate_core::group::{Ed25519, Point, Scalar};
 use quorate_core::id::{Attempt, Epoch, PartyIndex, RequestId, SharingId};
 use quorate_core::keys::{KeyFacts, PublicKeyPackage, PublicPoints};
@@ -153,7 +155,7 @@ async fn a_forged_certificate_erases_no_share_and_the_resumed_key_signs_and_refr
         }
         assert!(backup::export(&cluster.config(node)).unwrap().keys.is_empty());
         let running = retained::resume(&cluster.config(node), genuine.sharing().as_bytes()).await;
-        assert!(matches!(running, Err(ShareError::Open(OpenError::Store(StoreError::Busy(_))))));
+        assert_matches!(running, Err(ShareError::Open(OpenError::Store(StoreError::Busy(_)))));
         cluster.resume(node, &genuine).await;
         let again = cluster.activate(node, "hot", &sibling).await;
         assert_eq!(code(again), FailureCode::SecurityAbort);
@@ -240,7 +242,7 @@ async fn only_a_retained_share_can_be_erased() {
     let (config, id) = (cluster.config(2), *genuine.sharing().as_bytes());
     cluster.stop(2).await;
     let active = retained::erase(&config, &id).await;
-    assert!(matches!(active, Err(ShareError::NotRetained(_))));
+    assert_matches!(active, Err(ShareError::NotRetained(_)));
     cluster.start(2).await.unwrap();
 
     let (forged, _) = cluster.forge(&base, 2);
@@ -248,7 +250,7 @@ async fn only_a_retained_share_can_be_erased() {
     cluster.stop(2).await;
     retained::erase(&config, &id).await.unwrap();
     let gone = retained::resume(&config, &id).await;
-    assert!(matches!(gone, Err(ShareError::NotHeld(_))));
+    assert_matches!(gone, Err(ShareError::NotHeld(_)));
     cluster.start(2).await.unwrap();
     assert!(!cluster.stores_share(2, (1, 1)));
     assert_eq!(cluster.retained(2), []);

@@ -1,5 +1,7 @@
 //! A hostile coordinator, a hostile member or an old disk cannot harm the sharings of a key.
 
+use std::assert_matches;
+
 use quorate_testkit::edit::EditText as _;
 use signer_node::seal::{Kind, Label};
 
@@ -166,8 +168,9 @@ async fn a67_a_coordinator_that_changes_anything_about_the_committee_is_refused(
         let (mut changed, _) = cluster.draft("hot", &other);
         changed.statements = good.statements.clone();
         let refused = cluster.begin(0, &changed).await.expect_err("not ordered");
-        assert!(
-            matches!(refused.code(), FailureCode::Denied | FailureCode::NotAuthorised),
+        assert_matches!(
+            refused.code(),
+            FailureCode::Denied | FailureCode::NotAuthorised,
             "{refused:?}"
         );
     }

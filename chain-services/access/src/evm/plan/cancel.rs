@@ -17,8 +17,6 @@ use crate::{
     time::to_ms,
 };
 
-const LOG_TARGET: &str = "quorate_relayer::evm::plan::cancel";
-
 /// The nonces without a transaction that hold up higher ones.
 struct Gaps {
     /// Those to cancel now.
@@ -194,12 +192,7 @@ impl Planner {
                     obstacle.report(job, &mut step.plan);
                 }
             }
-            Err(Obstacle { detail, .. }) => tracing::debug!(
-                target: LOG_TARGET,
-                nonce,
-                detail,
-                "cannot cancel a nonce"
-            ),
+            Err(Obstacle { detail, .. }) => tracing::debug!(nonce, detail, "cannot cancel a nonce"),
         }
         Ok(())
     }

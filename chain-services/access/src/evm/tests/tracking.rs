@@ -1,5 +1,6 @@
 //! The calls that tracking needs, and its results after reorgs and without old state.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use alloy_primitives::{B256, U64};
@@ -74,7 +75,7 @@ async fn a_mined_transfer_makes_no_calls_and_is_final_only_in_its_own_block() {
         let mut driver = (FACTORY.create)(account).unwrap();
         let jobs = [attempted(Asset::Native, 0, signed())];
         for calls in [2, 0, 0] {
-            assert!(matches!(driver.inspect(&jobs).await.as_deref(), Ok([Progress::Included(_)])));
+            assert_matches!(driver.inspect(&jobs).await.as_deref(), Ok([Progress::Included(_)]));
             plan_after(&mut *driver, &jobs, 0).await;
             assert_eq!(take_calls(&model, "eth_getTransaction"), calls);
         }
@@ -181,7 +182,7 @@ async fn a_legacy_receipt_without_a_price_has_that_of_its_attempt() {
     transaction.fees.tip = None;
     record.transaction = transaction.encode(1);
     let progress = (FACTORY.create)(modelled().await.0).unwrap().inspect(&[job]).await.unwrap();
-    assert!(matches!(&progress[0], Progress::Included(it) if it.fee == Amount::from_u64(3)));
+    assert_matches!(&progress[0], Progress::Included(it) if it.fee == Amount::from_u64(3));
 }
 
 #[tokio::test]
@@ -196,7 +197,7 @@ async fn a_failed_receipt_call_is_repeated_without_a_new_block() {
     .await;
     let jobs = [attempted(Asset::Native, 0, signed())];
     assert_eq!(driver.inspect(&jobs).await, Ok(vec![Progress::Used]));
-    assert!(matches!(driver.inspect(&jobs).await.as_deref(), Ok([Progress::Final(_)])));
+    assert_matches!(driver.inspect(&jobs).await.as_deref(), Ok([Progress::Final(_)]));
 }
 
 #[tokio::test]
@@ -219,7 +220,7 @@ async fn a_signature_that_arrives_after_the_search_is_found_without_a_new_block(
     assert_eq!(problems(&plan), [Problem::ConflictKeyUsed]);
 
     let fetched = [attempted(Asset::Native, 0, signed())];
-    assert!(matches!(driver.inspect(&fetched).await.as_deref(), Ok([Progress::Final(_)])));
+    assert_matches!(driver.inspect(&fetched).await.as_deref(), Ok([Progress::Final(_)]));
 }
 
 /// Returns a rollup whose first endpoint denies the L1 data fee, and whose second lacks block 1.

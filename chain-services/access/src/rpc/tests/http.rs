@@ -4,7 +4,7 @@ use std::{convert::Infallible, fs, os::unix::fs::PermissionsExt as _};
 
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
-use quorate_host::settings::Reader;
+use quorate_host::settings::parse;
 use serde_json::json;
 use tokio::net::TcpListener;
 
@@ -36,7 +36,8 @@ async fn a_new_cookie_is_read_and_gzip_is_requested() {
         "[chain.a]\nid = 'bitcoin:regtest'\ntimeout = '5m'\n\
          [endpoint.b]\nchain = 'a'\nurl = 'http://{address}'\nbasic_auth_file = '.cookie'"
     );
-    let settings = read_chains(&mut Reader::new(&text), dir.path()).remove(0);
+    let (chains, _) = parse(&text, dir.path(), |tables| Some(read_chains(tables)));
+    let settings = chains.unwrap().remove(0);
     let endpoints = Endpoints::new(settings.chain, &settings.rpc, FACTORY.identify).unwrap();
 
     fs::write(&cookie, "Aladdin:open sesame").unwrap();

@@ -7,7 +7,7 @@ use quorate_chain_access::{driver::Quote, rpc::RpcError};
 use quorate_policy::chain::Asset;
 use quorate_proto::v1;
 
-use super::{LOG_TARGET, Worker};
+use super::Worker;
 
 impl Worker {
     /// Makes the quotes that clients have requested from the coordinator.
@@ -20,7 +20,6 @@ impl Worker {
                 }
                 Err(error) => {
                     tracing::debug!(
-                        target: LOG_TARGET,
                         account = self.name,
                         %asset,
                         %error,
@@ -64,7 +63,6 @@ impl Worker {
                     ..Default::default()
                 }),
                 Err(error) => tracing::debug!(
-                    target: LOG_TARGET,
                     account = self.name,
                     %asset,
                     %error,

@@ -18,7 +18,7 @@ use quorate_client::{Error, Fix};
 use super::{
     Worker, report,
     round::{CommitmentRequest, REFUSAL_BACKOFF, Round, RoundId},
-    tasks::{LOG_TARGET, TaskResult},
+    tasks::TaskResult,
 };
 
 /// The pause after a request for non-signing commitments that failed for a temporary reason.
@@ -57,7 +57,6 @@ impl Worker {
 
         if let Err(error) = has_ended {
             tracing::warn!(
-                target: LOG_TARGET,
                 transfer = hex::encode(id.transfer),
                 %error,
                 "failed to waive a round"

@@ -19,7 +19,7 @@ use quorate_policy::{
     chain::{Address, Asset},
 };
 
-use super::{LOG_TARGET, Timer, Worker, round::RoundId, tasks::TaskResult};
+use super::{Timer, Worker, round::RoundId, tasks::TaskResult};
 use crate::relayer::Relayer;
 
 /// The time after which the sources of a consolidation that has not started are read again. It is
@@ -137,7 +137,6 @@ impl Worker {
     pub(super) fn on_sources(&mut self, result: Result<DepositSources, Error>) {
         if let Err(error) = &result {
             tracing::warn!(
-                target: LOG_TARGET,
                 account = self.name,
                 %error,
                 "failed to read the books; retrying"

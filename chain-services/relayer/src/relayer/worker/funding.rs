@@ -17,11 +17,7 @@ use quorate_chain_common::{cluster::RETRY_PAUSE, metrics::Event};
 use quorate_client::Error;
 use quorate_policy::{amount::Amount, document::Document, wallet_selector::WalletSelector};
 
-use super::{
-    REPEAT_INTERVALS, Timer, Worker,
-    status::JobStatus,
-    tasks::{LOG_TARGET, TaskResult},
-};
+use super::{REPEAT_INTERVALS, Timer, Worker, status::JobStatus, tasks::TaskResult};
 use crate::relayer::top_up::{TopUp, can_raise_cap};
 
 /// The pause after a top-up that failed.
@@ -203,7 +199,7 @@ impl Worker {
         if let Some(reason) = &failure
             && failure != self.funding.failure
         {
-            tracing::warn!(target: LOG_TARGET, account = self.name, reason, "gas top-up failed");
+            tracing::warn!(account = self.name, reason, "gas top-up failed");
         }
         self.funding.finish_request(failure);
     }

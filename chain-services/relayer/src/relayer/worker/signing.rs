@@ -28,11 +28,7 @@ use quorate_policy::{
     transaction_hash::transaction_hash,
 };
 
-use super::{
-    Worker,
-    round::Round,
-    tasks::{LOG_TARGET, TaskResult},
-};
+use super::{Worker, round::Round, tasks::TaskResult};
 use crate::journal::SignedAttempt;
 
 /// The lifetime of an attempt's request. It is short because a request holds its conflict key
@@ -86,12 +82,7 @@ impl Worker {
             match self.sign_request(draft).await {
                 Ok(Some(attempt)) => attempts.push(attempt),
                 Ok(None) => {}
-                Err(error) => tracing::warn!(
-                    target: LOG_TARGET,
-                    account = self.name,
-                    error,
-                    "cannot make an attempt"
-                ),
+                Err(error) => tracing::warn!(account = self.name, error, "cannot make an attempt"),
             }
         }
         attempts
@@ -188,7 +179,6 @@ impl Worker {
         let event = if attempt.claims.is_empty() { Event::Cancellation } else { Event::Signed };
         self.relayer.cluster.metrics.count(event);
         tracing::info!(
-            target: LOG_TARGET,
             account = self.name,
             request = hex::encode(id),
             hash = attempt.signed().map(|signed| signed.hash.as_str()),
@@ -201,7 +191,6 @@ impl Worker {
     /// Notes that the cluster has not signed an attempt.
     pub(super) fn on_refusal(&mut self, id: Digest, refusal: &AttemptRefusal) {
         tracing::warn!(
-            target: LOG_TARGET,
             account = self.name,
             request = hex::encode(id),
             reason = refusal.message,

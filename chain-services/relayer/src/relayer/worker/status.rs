@@ -14,8 +14,7 @@ use quorate_chain_common::metrics::AccountLoad;
 use quorate_proto::v1;
 
 use super::{
-    LOG_TARGET, TOLERATED_FAILURES, Worker, admission::MAX_ACTIVE_ADDRESSES,
-    funding::funded_account, report,
+    TOLERATED_FAILURES, Worker, admission::MAX_ACTIVE_ADDRESSES, funding::funded_account, report,
 };
 
 /// A job, and the problem that blocks it.
@@ -145,7 +144,6 @@ impl Worker {
                 self.relayer.send_top_up_news(&account);
             }
             tracing::warn!(
-                target: LOG_TARGET,
                 transfer = hex::encode(job.id),
                 problem = report.problem,
                 detail = report.detail,

@@ -8,8 +8,6 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{Worker, admission::PermitState, broadcast::BroadcastOutcome, round::RoundId};
 use crate::relayer::top_up::TopUp;
 
-pub(super) const LOG_TARGET: &str = "quorate_relayer::worker::tasks";
-
 /// The result of a task that ran beside the worker's steps.
 pub(super) enum TaskResult {
     /// The cluster has signed a transaction, or has refused to.

@@ -1,6 +1,7 @@
 //! The worker's state against a coordinator that lies.
 
 use std::{
+    assert_matches,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -432,7 +433,7 @@ fn only_a_quorum_rejects_a_broadcast() {
     let outcome = |answers: [_; 3], earlier| BroadcastOutcome::of(answers.into(), 2, earlier);
     assert_eq!(outcome([rejects(), Ok(()), down()], None), Accepted);
     assert_eq!(outcome([rejects(), Ok(()), rejects()], None), Rejected(low.clone()));
-    assert!(matches!(outcome([rejects(), down(), down()], None), Failed(_)));
+    assert_matches!(outcome([rejects(), down(), down()], None), Failed(_));
     let duplicates = || [(); 3].map(|()| Err(rejection(ErrorClass::Duplicate)));
     assert_eq!(outcome(duplicates(), None), Accepted);
     assert_eq!(outcome(duplicates(), Some(&low)), Rejected(low.clone()));

@@ -18,8 +18,7 @@ use quorate_proto::{states::ReportOutcome, v1};
 use tokio::time::sleep;
 
 use super::{
-    LOG_TARGET, MIN_STEP_INTERVAL, TOLERATED_FAILURES, Worker, funding::funded_account,
-    is_included, report,
+    MIN_STEP_INTERVAL, TOLERATED_FAILURES, Worker, funding::funded_account, is_included, report,
 };
 
 impl Worker {
@@ -54,11 +53,7 @@ impl Worker {
     }
 
     fn on_reorg(&mut self, job: &Job) {
-        tracing::warn!(
-            target: LOG_TARGET,
-            transfer = hex::encode(job.id),
-            "a reorg removed the transaction"
-        );
+        tracing::warn!(transfer = hex::encode(job.id), "a reorg removed the transaction");
         self.relayer.cluster.metrics.count(Event::Reorg);
 
         // Forgetting an attempt's last broadcast makes the next one due at once.
@@ -81,7 +76,6 @@ impl Worker {
                 Ok(_) => return None,
                 Err(_) if tries < TOLERATED_FAILURES => sleep(MIN_STEP_INTERVAL).await,
                 Err(error) => tracing::warn!(
-                    target: LOG_TARGET,
                     transfer = hex::encode(job.id),
                     %error,
                     "failed to read the amount received; look it up on the chain"
@@ -118,7 +112,6 @@ impl Worker {
 
         let outcome = if event == Event::Waived { "waived" } else { report.outcome.as_str() };
         tracing::info!(
-            target: LOG_TARGET,
             transfer = hex::encode(&report.transfer_id),
             round = report.round,
             outcome,
@@ -138,7 +131,6 @@ impl Worker {
 
         if self.failures == TOLERATED_FAILURES {
             tracing::warn!(
-                target: LOG_TARGET,
                 account = self.name,
                 %error,
                 "cannot read the chain; retrying"

@@ -11,8 +11,6 @@ use quorate_policy::intent::SignedIntent;
 use super::{Worker, signing::paid_transfers};
 use crate::feed::TransferUpdate;
 
-const LOG_TARGET: &str = "quorate_relayer::worker::updates";
-
 impl Worker {
     /// Rebuilds the open rounds from the journal alone, so that the coordinator cannot hide one.
     pub(super) async fn restore(&mut self) -> Result<(), JournalError> {
@@ -109,7 +107,6 @@ impl Worker {
         items.retain(|item| self.open.account.matches(intent(item).intent()));
         if items.len() < count {
             tracing::warn!(
-                target: LOG_TARGET,
                 account = self.name,
                 "ignored transfers for another chain or key; restart the relayer if the wallet has changed"
             );

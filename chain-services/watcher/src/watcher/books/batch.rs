@@ -38,8 +38,6 @@ use crate::watcher::{
     },
 };
 
-const LOG_TARGET: &str = "quorate_relayer::watcher::reconciler";
-
 /// The failed searches for one holding after which its difference is booked as unexplained.
 const MAX_FAILURES: u8 = 4;
 /// The poll intervals after which a holding without a result is read again.
@@ -209,7 +207,6 @@ fn differing_holdings(holdings: &[Holding], comparisons: &[Comparison]) -> Vec<H
 
 fn warn_of_failed_search(holding: Holding, error: &RpcError) {
     tracing::warn!(
-        target: LOG_TARGET,
         address = %holding.address,
         %error,
         "failed to search for a difference from the books; retrying"

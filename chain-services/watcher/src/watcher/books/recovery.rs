@@ -20,8 +20,6 @@ use crate::watcher::store::{
     recovery::{self, RecoveredPage},
 };
 
-const LOG_TARGET: &str = "quorate_relayer::watcher::courier";
-
 /// The failed calls after which a watcher that has pages starts without the coordinator's.
 const MAX_START_FAILURES: u32 = 10;
 /// The limit that asks for as many pages as fit into an answer.
@@ -48,7 +46,7 @@ pub(crate) async fn recover(
             Ok(answer) => answer.pages,
             Err(error @ Error::Retry(_)) if !has_own_pages || failures < MAX_START_FAILURES => {
                 if failures == 0 {
-                    tracing::warn!(target: LOG_TARGET, %error, "failed to fetch the books; waiting");
+                    tracing::warn!(%error, "failed to fetch the books; waiting");
                 }
                 failures = failures.saturating_add(1);
                 tokio::time::sleep(RETRY_PAUSE).await;
@@ -67,7 +65,7 @@ pub(crate) async fn recover(
         let verified = match verify_batch(cluster, &keys, &mut newest, &batch) {
             Ok(verified) => verified,
             Err(cause) if has_own_pages => {
-                tracing::error!(target: LOG_TARGET, cause, "ignoring the coordinator's newer pages");
+                tracing::error!(cause, "ignoring the coordinator's newer pages");
                 return Ok(());
             }
             Err(cause) => {
@@ -77,7 +75,7 @@ pub(crate) async fn recover(
 
         database.transact(move |tx| recovery::import(tx, &verified)).await?;
         let page = newest.as_ref().map(|sealed| sealed.page.number);
-        tracing::info!(target: LOG_TARGET, page, "recovered pages from the coordinator");
+        tracing::info!(page, "recovered pages from the coordinator");
     }
 }
 

@@ -278,7 +278,7 @@ mod tests {
     use super::*;
 
     /// Another build with the protocol version of the previous release.
-    const PREVIOUS: &str = "quorate/0.1.7-rc+frames.15";
+    const PREVIOUS: &str = "quorate/0.2.0+frames.17";
 
     /// A node that runs another build, or this one.
     fn node(index: u32, upgraded: bool) -> NodeInfo {
@@ -286,7 +286,7 @@ mod tests {
         NodeInfo {
             index,
             connected: true,
-            highest_version: if upgraded { Versions::OURS.highest() } else { 15 },
+            highest_version: if upgraded { Versions::OURS.highest() } else { 17 },
             status: Some(NodeStatus {
                 clock_ms: 1,
                 software: software.to_owned(),

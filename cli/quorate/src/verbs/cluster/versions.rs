@@ -2,10 +2,8 @@
 
 use quorate_proto::{
     v1::{ClusterInfo, NodeInfo},
-    versions::{GREETING, Versions},
+    versions::{GREETING, UPGRADE_PATHS, Versions},
 };
-
-const REMEDY: &str = "upgrade all hosts to 0.1.7 first, or stop them all and upgrade them together";
 
 /// Describes the coordinator's problem, if it is too old.
 pub(super) fn of_coordinator(info: &ClusterInfo) -> Option<String> {
@@ -30,7 +28,7 @@ fn coordinator_version(software: &str) -> u32 {
 fn too_old(highest: u32, ours: Versions) -> Option<String> {
     let lowest = ours.lowest();
     (highest < lowest).then(|| {
-        format!("has protocol version {highest}, but this build needs at least {lowest}: {REMEDY}")
+        format!("has protocol version {highest}, but this build needs at least {lowest}: {UPGRADE_PATHS}")
     })
 }
 
@@ -44,11 +42,10 @@ mod tests {
     fn only_a_host_below_the_lowest_version_is_too_old() {
         for (software, is_too_old) in [
             ("quorate/0.1.0", true),
-            ("quorate/0.1.6+frames.14", true),
-            ("quorate/0.1.7+frames.15", false),
-            ("quorate/0.2.0+frames.16", false),
+            ("quorate/0.1.7+frames.15", true),
+            ("quorate/0.2.0+frames.17", false),
         ] {
-            let problem = too_old(coordinator_version(software), Versions::said(15, 16));
+            let problem = too_old(coordinator_version(software), Versions::said(17, 18));
             assert_eq!(problem.is_some(), is_too_old, "{software}");
         }
         assert_eq!(coordinator_version(SOFTWARE), Versions::OURS.highest());

@@ -2,33 +2,19 @@
 //! JSON.
 
 use quorate_policy::{
-    context::SummaryVersion,
     document::address_book::labels::EntryLabel,
-    reading::{SignedNodeSummary, TransactionSummary, summary::version_of},
+    reading::{SignedNodeSummary, TransactionSummary},
     tally::{CheckedNodeSummary, SummaryComparison, Verdict},
 };
 use serde_json::{Value, json};
 
 use crate::output::Output;
 
-/// Says how many nodes agree. Version 1 can name another coin than the lines that are signed, so its
-/// wording is never shown.
-fn agreement(readings: &SummaryComparison) -> String {
-    match version_of(readings.lines()) {
-        SummaryVersion::V2 => readings.summary(),
-        SummaryVersion::V1 => format!(
-            "{} of {} nodes confirm this request, but only in version 1 of the summary, which omits nested calls; upgrade the coordinator",
-            readings.agreeing(),
-            readings.nodes().len()
-        ),
-    }
-}
-
 /// Prints the number of nodes that agree, and a line for each node that does not.
 pub(super) fn show(output: Output, readings: &SummaryComparison) {
-    output.must_see(&agreement(readings));
-    // The line of version 2 already includes a single label.
-    if readings.labels().len() > 1 || version_of(readings.lines()) == SummaryVersion::V1 {
+    output.must_see(&readings.summary());
+    // That line already includes a single label.
+    if readings.labels().len() > 1 {
         for label in readings.labels() {
             output.must_see(&format!("      {label}"));
         }
@@ -80,11 +66,8 @@ pub(super) fn object(readings: &SummaryComparison, rendered: &TransactionSummary
     };
 
     json!({
-        "summary": agreement(readings),
-        "version": match version_of(readings.lines()) {
-            SummaryVersion::V1 => 1,
-            SummaryVersion::V2 => 2,
-        },
+        "summary": readings.summary(),
+        "version": 2,
         "agreeing": readings.agreeing(),
         "headlines": rendered.headlines(),
         "details": rendered.details(),

@@ -7,10 +7,7 @@
 //! A row's *mark* packs that number and hash. The log keeps the mark of the last copied row.
 
 use quorate_audit::{Kind, Log, Query};
-use quorate_coordinator_store::{
-    log,
-    store::{EventRow, StoreError},
-};
+use quorate_coordinator_store::store::{EventRow, StoreError};
 
 use super::{Audit, entries::EntryBuilder};
 
@@ -89,7 +86,7 @@ impl Audit {
         if let Err(error) = &outcome
             && !copied.is_failing
         {
-            log::error!(%error, "failed to copy events to the audit log; will retry");
+            tracing::error!(%error, "failed to copy events to the audit log; will retry");
         }
         copied.is_failing = outcome.is_err();
         outcome.is_ok()
@@ -182,7 +179,7 @@ impl Audit {
 
     fn alert_event_table_replaced(&self, copied: u64, common: u64) {
         let reason = "the trail in the store does not continue the one in this log: the store was lost, put back or edited";
-        log::error!(copied, common, "alert: {reason}");
+        tracing::error!(copied, common, "alert: {reason}");
         let entry = self
             .recorder
             .entry(Kind::EVIDENCE, "trail-replaced")

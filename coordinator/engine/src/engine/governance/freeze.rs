@@ -4,7 +4,6 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_policy::{
     governance::Phase,
     records::{
@@ -79,7 +78,7 @@ pub(super) async fn send_action(link: &Link, statements: Vec<Bytes>) {
     }
     let action = coordinator_frame::Body::Action(v1::GovernanceAction { statements });
     if let Err(error) = link.call(action, ACTION_TIMEOUT).await {
-        log::warn!(node = link.index(), %error, "failed to send a governance action to the node");
+        tracing::warn!(node = link.index(), %error, "failed to send a governance action to the node");
     }
 }
 
@@ -244,7 +243,7 @@ impl Governance {
         self.record_sign_counts(signed).await?;
         self.store_records(after, &[id]).await?;
         let by = first.map(SignedStatement::person);
-        log::warn!(order = event_name(record.kind()), by, "governance action applied");
+        tracing::warn!(order = event_name(record.kind()), by, "governance action applied");
         Ok(record)
     }
 }

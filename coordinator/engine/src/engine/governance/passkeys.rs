@@ -4,7 +4,7 @@
 //! because they verify a statement repeatedly, long afterwards and in any order. They need no
 //! counter against replay, since the challenge identifies what is signed.
 
-use quorate_coordinator_store::{failure::from_store, log};
+use quorate_coordinator_store::failure::from_store;
 use quorate_policy::{
     approval::Decision,
     intent::SignedIntent,
@@ -114,7 +114,7 @@ impl Governance {
         }
 
         let count = assertion.sign_count();
-        log::warn!(count, "a passkey's signature counter did not increase");
+        tracing::warn!(count, "a passkey's signature counter did not increase");
         let message = format!(
             "the sign counter in authenticator_data is {count}, which is not above the passkey's previous value"
         );

@@ -8,7 +8,6 @@ use std::{sync::Arc, time::Duration};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::{from_store, unknown},
-    log,
     store::{OrderRow, PolicyRow},
 };
 use quorate_policy::{
@@ -356,7 +355,7 @@ impl Governance {
 
         let version = info.version;
         let effective_ms = info.effective_ms;
-        log::info!(version, effective_ms, "policy installed");
+        tracing::info!(version, effective_ms, "policy installed");
         Ok(info)
     }
 

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
-    log,
     store::proposals::{Consent, Step},
 };
 use quorate_policy::{
@@ -189,7 +188,7 @@ impl Governance {
             let failure = Failure::new(FailureCode::Conflict, "somebody has just signed it");
             return Err(failure.hint("let it expire"));
         }
-        log::info!(proposal = hex::encode(id), by = person, "proposal discarded");
+        tracing::info!(proposal = hex::encode(id), by = person, "proposal discarded");
         Ok(())
     }
 
@@ -312,7 +311,7 @@ impl Governance {
 
         // The change is installed either way, and is no longer listed as a proposal.
         if let Err(failure) = self.update_proposals(Step::Drop(collection.id)).await {
-            log::warn!(error = failure.message, "failed to delete an installed proposal");
+            tracing::warn!(error = failure.message, "failed to delete an installed proposal");
         }
         let missing = Vec::from_iter(self.missing_votes(&collection.id));
         let change = v1::WaitingItem { missing, effective_ms, ..collection.describe() };
@@ -328,7 +327,7 @@ impl Governance {
         self.update_proposals(Step::Propose(proposal.clone(), text)).await?;
         let id = hex::encode(proposal.id);
         let author = &proposal.author;
-        log::info!(proposal = id, author, "proposal opened");
+        tracing::info!(proposal = id, author, "proposal opened");
         Ok(())
     }
 

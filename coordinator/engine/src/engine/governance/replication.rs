@@ -11,7 +11,6 @@ use std::{
 };
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_coordinator_store::log;
 use quorate_policy::{
     document::address_book::record::RecordKind,
     evaluate::MAX_SKEW_MS,
@@ -67,7 +66,7 @@ fn decode_records(message: &v1::Records) -> Vec<GovernanceRecord> {
     for record in &message.records {
         match GovernanceRecord::try_from(record) {
             Ok(record) => records.push(record),
-            Err(failure) => log::warn!(
+            Err(failure) => tracing::warn!(
                 reason = failure.message,
                 "skipped a governance record that cannot be decoded"
             ),
@@ -125,7 +124,7 @@ impl Governance {
                 }
                 Ok(digest) => node_digest = digest,
                 Err(reason) => {
-                    log::warn!(
+                    tracing::warn!(
                         node = link.index(),
                         reason,
                         "failed to exchange governance records"
@@ -167,7 +166,7 @@ impl Governance {
             let install = v1::InstallPolicy { document, signatures: statements };
             let frame = coordinator_frame::Body::InstallPolicy(install);
             if let Err(error) = link.call(frame, RECORDS_TIMEOUT).await {
-                log::warn!(node = link.index(), record = %id, %error, "failed to send a policy to the node");
+                tracing::warn!(node = link.index(), record = %id, %error, "failed to send a policy to the node");
             }
         }
     }
@@ -209,7 +208,7 @@ impl Governance {
             for _ in 0..MAX_EXCHANGES {
                 let query_before = self.query(link.index());
                 if let Err(reason) = self.exchange_records(&link).await {
-                    log::warn!(
+                    tracing::warn!(
                         node = link.index(),
                         reason,
                         "failed to exchange governance records"
@@ -370,7 +369,7 @@ impl Governance {
                 let failure = Failure::new(FailureCode::Version, message);
                 return Err(failure.hint("upgrade the coordinator"));
             }
-            log::warn!(%record, %error, "refused a governance record from the nodes");
+            tracing::warn!(%record, %error, "refused a governance record from the nodes");
         }
 
         {
@@ -385,7 +384,7 @@ impl Governance {
         }
         self.store_records(result.book, &result.accepted).await?;
         for record in &result.accepted {
-            log::info!(%record, "governance record learnt from the nodes");
+            tracing::info!(%record, "governance record learnt from the nodes");
         }
         Ok(())
     }
@@ -432,7 +431,7 @@ impl Governance {
         let exported = &exported;
         let deliveries = self.links.all().into_iter().map(|link| async move {
             if let Err(error) = give_records(&link, exported.clone()).await {
-                    log::warn!(node = link.index(), %error, "failed to send governance records to the node");
+                    tracing::warn!(node = link.index(), %error, "failed to send governance records to the node");
                 }
         });
         join_all(deliveries).await;

@@ -17,7 +17,6 @@ use std::{
 };
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_policy::{
     governance::Change,
     records::{
@@ -181,14 +180,14 @@ impl Governance {
             }
         }
         if !certificate.is_complete(&self.cluster, &self.voters()) {
-            log::warn!(%version, "too few nodes voted for a policy version; will retry");
+            tracing::warn!(%version, "too few nodes voted for a policy version; will retry");
             return false;
         }
 
         let certified =
             v1::Records { records: vec![record], testimonies: vec![certificate.encode().into()] };
         if let Err(failure) = self.accept_records(&certified).await {
-            log::warn!(%version, reason = failure.message, "failed to store a certificate; will retry");
+            tracing::warn!(%version, reason = failure.message, "failed to store a certificate; will retry");
             return false;
         }
         let deliveries = join_all(links.iter().map(|link| give_records(link, certified.clone())));

@@ -15,7 +15,6 @@ use std::{
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
-    log,
     store::{KeyRow, KeyStage, KeyStep},
 };
 use quorate_core::{
@@ -84,7 +83,7 @@ impl KeyLifecycle {
         for index in self.committee(&row) {
             let body = coordinator_frame::Body::ImportMessage(message.clone());
             if self.links.get(index).is_none_or(|link| link.tell(body).is_err()) {
-                log::warn!(node = index, "failed to relay an import message");
+                tracing::warn!(node = index, "failed to relay an import message");
             }
         }
         Ok(())
@@ -118,7 +117,7 @@ impl KeyLifecycle {
         }
 
         self.store.add_key(row.clone()).await.map_err(from_store)?;
-        log::info!(
+        tracing::info!(
             name = row.name,
             scheme = row.scheme,
             generation = hex::encode(row.request_id),
@@ -441,7 +440,7 @@ impl KeyLifecycle {
         self.ceremonies.record(row);
         let Some(key) = key else { return Ok(ControlFlow::Continue(())) };
 
-        log::info!(name = key.row.name, key = %key.package.key_id(), "key active");
+        tracing::info!(name = key.row.name, key = %key.package.key_id(), "key active");
         self.keys.insert(Arc::clone(&key));
         for link in self.links.all() {
             self.signing.refill(&key, &link);
@@ -491,11 +490,11 @@ impl KeyLifecycle {
     /// Stores a generation as aborted, and stops its sessions. They would otherwise block the name,
     /// and other ceremonies that create pair setups, until their round times out.
     async fn abort_generation(&self, row: &KeyRow, reason: &str) {
-        log::error!(name = row.name, reason, "key generation ended without a key");
+        tracing::error!(name = row.name, reason, "key generation ended without a key");
         match self.store.step_key(row.request_id, KeyStep::Abort, clock::now_ms()).await {
             Ok(row) => self.ceremonies.record(row),
             Err(error) => {
-                log::error!(%error, "failed to store the end of a key generation");
+                tracing::error!(%error, "failed to store the end of a key generation");
                 return;
             }
         }
@@ -526,7 +525,7 @@ impl KeyLifecycle {
         self.tasks.spawn(async move {
             let call = link.call(coordinator_frame::Body::DkgCertificate(certificate), NODE_TIMEOUT);
             if let Err(error) = call.await {
-                log::warn!(node = link.index(), %error, "failed to send the certificate; will retry");
+                tracing::warn!(node = link.index(), %error, "failed to send the certificate; will retry");
             }
         });
     }

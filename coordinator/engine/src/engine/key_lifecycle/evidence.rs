@@ -7,10 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use prost::bytes::Bytes;
-use quorate_coordinator_store::{
-    log,
-    store::{EvidenceRow, RequestId},
-};
+use quorate_coordinator_store::store::{EvidenceRow, RequestId};
 use quorate_core::evidence;
 use quorate_host::evidence_files::{EvidenceFiles, PER_NODE};
 use quorate_proto::{
@@ -99,7 +96,7 @@ impl KeyLifecycle {
         let (node, fault) = match evidence::verify(roster, &bytes) {
             Ok(verdict) => verdict,
             Err(error) => {
-                log::warn!(from, %error, "dropped invalid evidence");
+                tracing::warn!(from, %error, "dropped invalid evidence");
                 if let Some(from) = from {
                     seen.lock().count_invalid(from);
                 }
@@ -117,9 +114,9 @@ impl KeyLifecycle {
 
         match files.keep(index, &bytes) {
             Ok(_) => {
-                log::error!(node = index, %fault, folder = %files.folder().display(), "alert: there is evidence against a node");
+                tracing::error!(node = index, %fault, folder = %files.folder().display(), "alert: there is evidence against a node");
             }
-            Err(error) => log::error!(%error, "failed to write evidence to a file"),
+            Err(error) => tracing::error!(%error, "failed to write evidence to a file"),
         }
 
         let row = EvidenceRow {
@@ -130,7 +127,7 @@ impl KeyLifecycle {
             fault: fault.to_string(),
         };
         if let Err(error) = self.store.add_evidence(row).await {
-            log::error!(%error, "failed to store evidence");
+            tracing::error!(%error, "failed to store evidence");
         }
 
         for link in self.links.all() {
@@ -163,7 +160,7 @@ impl KeyLifecycle {
                     send_to(link, &row.evidence);
                 }
             }
-            Err(error) => log::error!(%error, "failed to read evidence"),
+            Err(error) => tracing::error!(%error, "failed to read evidence"),
         }
     }
 }

@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use quorate_coordinator_store::{
     failure::unknown,
-    log,
     store::{KeyOrderRow, StoreError},
 };
 use quorate_core::id::{Attempt, Epoch, KeyId, RequestId};
@@ -203,9 +202,9 @@ impl KeyLifecycle {
             }
         });
         if let Err(error) = self.store_operation(id).await {
-            log::error!(order = hex::encode(id), %error, "failed to store the end of a key operation");
+            tracing::error!(order = hex::encode(id), %error, "failed to store the end of a key operation");
         }
-        log::warn!(order = hex::encode(id), state = state.as_str(), "key operation ended");
+        tracing::warn!(order = hex::encode(id), state = state.as_str(), "key operation ended");
     }
 
     /// Subscribes to an operation's status.

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_coordinator_store::{failure::from_store, log, store::RequestId};
+use quorate_coordinator_store::{failure::from_store, store::RequestId};
 use quorate_policy::{
     document::relayer::{relayer_key, relayers},
     id::WalletId,
@@ -85,7 +85,10 @@ impl Queries {
             let mut denials = Denials::default();
             loop {
                 if let Err(failure) = self.check_wallets(&mut held, &mut denials).await {
-                    log::debug!(reason = failure.message, "failed to check wallets; will retry");
+                    tracing::debug!(
+                        reason = failure.message,
+                        "failed to check wallets; will retry"
+                    );
                 }
                 tokio::time::sleep(INTERVAL).await;
             }

@@ -6,10 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_coordinator_store::{
-    log,
-    store::{EventRow, Record, StoreError},
-};
+use quorate_coordinator_store::store::{EventRow, Record, StoreError};
 
 use self::files::Archive;
 use super::Queries;
@@ -38,7 +35,7 @@ impl Queries {
                 Ok(true) => BATCH_DELAY,
                 Ok(false) => INTERVAL,
                 Err(error) => {
-                    log::warn!(%error, "archiving failed; will retry");
+                    tracing::warn!(%error, "archiving failed; will retry");
                     INTERVAL
                 }
             };
@@ -93,7 +90,7 @@ impl Queries {
             ended = later;
         }
         if archived > 0 {
-            log::info!(archived, "finished requests were archived");
+            tracing::info!(archived, "finished requests were archived");
         }
         Ok(archived > 0)
     }

@@ -9,7 +9,6 @@ use std::{
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::{
     failure::from_store,
-    log,
     store::{
         RequestId,
         search::{Found, Indexed, Search},
@@ -117,7 +116,7 @@ impl Queries {
                     // The index is complete.
                     Ok(_) => INTERVAL,
                     Err(error) => {
-                        log::warn!(%error, "failed to update the payment index; will retry");
+                        tracing::warn!(%error, "failed to update the payment index; will retry");
                         RETRY_DELAY
                     }
                 };

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_coordinator_store::{log, store::StoreError};
+use quorate_coordinator_store::store::StoreError;
 use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape};
 use tokio::time::Instant;
 
@@ -29,7 +29,7 @@ impl Queries {
         let checks = async {
             loop {
                 if let Err(error) = self.check_books(started.elapsed() >= GRACE).await {
-                    log::warn!(%error, "checking the newest page of the books failed; will retry");
+                    tracing::warn!(%error, "checking the newest page of the books failed; will retry");
                 }
                 tokio::time::sleep(INTERVAL).await;
             }

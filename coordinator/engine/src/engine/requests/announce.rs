@@ -24,7 +24,6 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
-    log,
     store::{Record, RequestId},
     transfer_machine::kind_of,
 };
@@ -179,12 +178,12 @@ impl Requests {
                 self.verify_acknowledgement(link, id, answer).ok_or(Cause::Unspecified)
             }
             Ok(_) => {
-                log::warn!(node = link.index(), "unexpected response type to an announcement");
+                tracing::warn!(node = link.index(), "unexpected response type to an announcement");
                 Err(Cause::Unspecified)
             }
             Err(CallError::Gone) => Err(Cause::Unspecified),
             Err(error) => {
-                log::warn!(request = %id, node = link.index(), %error, "failed to announce the request");
+                tracing::warn!(request = %id, node = link.index(), %error, "failed to announce the request");
                 match error {
                     CallError::Refused(_, cause) => Err(cause),
                     _ => Err(Cause::Unspecified),
@@ -237,7 +236,7 @@ impl Requests {
             return Some(bytes);
         }
 
-        log::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
+        tracing::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
         None
     }
 
@@ -246,7 +245,7 @@ impl Requests {
         if let Err(error) =
             self.store.add_receipt(id, link.index(), bytes.clone(), clock::now_ms()).await
         {
-            log::warn!(request = %id, node = link.index(), %error, "failed to store a first-seen acknowledgement");
+            tracing::warn!(request = %id, node = link.index(), %error, "failed to store a first-seen acknowledgement");
             return;
         }
         if let Some(live) = self.live().get_mut(&id) {

@@ -14,7 +14,6 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
-    log,
     state::State,
     store::{Record, RequestId},
 };
@@ -161,11 +160,11 @@ impl Requests {
                 Some((node, self.verify_acknowledgement(link, subject, answer)?))
             }
             Ok(_) => {
-                log::warn!(node, "unexpected response type to a forwarded approval");
+                tracing::warn!(node, "unexpected response type to a forwarded approval");
                 None
             }
             Err(error) => {
-                log::info!(request = %record.id, node, %error, "failed to forward an approval");
+                tracing::info!(request = %record.id, node, %error, "failed to forward an approval");
                 None
             }
         }

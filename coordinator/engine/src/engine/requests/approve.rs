@@ -9,7 +9,6 @@ use std::sync::Arc;
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
-    log,
     state::{Event, State},
     store::{
         self, Case, Judge, Judgement, Move, NewApproval, Reach, Record, RequestId, StoreError,
@@ -131,12 +130,12 @@ impl Requests {
             .decide(id, Some(approval), evaluator, reach, clock::now_ms())
             .await
             .map_err(from_store)?;
-        log::info!(request = %id, person = statement.person(), decision, "statement accepted");
+        tracing::info!(request = %id, person = statement.person(), decision, "statement accepted");
         self.status_after_closing(&self.apply_decision(decided, None)).await
     }
 
     /// Checks that a vote is authorised, current and about this request. An approval may cover
-    /// either version of the summary, because clients of 0.1.7 still sign version 1.
+    /// either version of the summary, as nodes accept either.
     fn check_vote(
         &self,
         policy: &Installed,
@@ -239,7 +238,7 @@ impl Requests {
         })?;
 
         let record = self.update(moved);
-        log::info!(request = %id, "request cancelled");
+        tracing::info!(request = %id, "request cancelled");
         self.withdraw(&record, "cancelled");
 
         let status = self.status_after_closing(&record).await?;

@@ -6,7 +6,6 @@ use std::{sync::Arc, time::Instant};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
-    log,
     state::State,
     store::{Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan},
     transfer_machine::{is_being_closed, kind_of},
@@ -142,7 +141,7 @@ impl Requests {
             }
             Err(StoreError::WrongState { .. } | StoreError::NotFound) => self.refresh(id).await,
             Err(error) => {
-                log::error!(request = %id, %error, "failed to evaluate a request");
+                tracing::error!(request = %id, %error, "failed to evaluate a request");
                 self.retry_after_store_error(id);
             }
         }

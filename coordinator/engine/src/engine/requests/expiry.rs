@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use quorate_coordinator_store::{
-    log,
     state::{Event, State},
     store::{Move, Record, RequestId, StoreError},
     transfer_machine::{is_being_closed, is_ready},
@@ -140,7 +139,7 @@ impl Requests {
         match self.store.advance(record.id, Move::plain(Event::Expire, clock::now_ms())).await {
             Ok(record) => {
                 let record = self.update(record);
-                log::info!(request = %record.id, "request expired");
+                tracing::info!(request = %record.id, "request expired");
                 // A transfer is closed instead.
                 if record.state == State::Expired {
                     self.withdraw(&record, "expired");
@@ -149,7 +148,7 @@ impl Requests {
             Err(StoreError::WrongState { .. }) => self.refresh(record.id).await,
             Err(StoreError::Elsewhere) => self.schedule_recheck(record.id),
             Err(error) => {
-                log::error!(request = %record.id, %error, "failed to expire a request");
+                tracing::error!(request = %record.id, %error, "failed to expire a request");
                 self.retry_after_store_error(record.id);
             }
         }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use quorate_coordinator_store::{log, store::bookings::Told};
+use quorate_coordinator_store::store::bookings::Told;
 use quorate_policy::{
     limit_counter::{LimitCounter, standing},
     quota_share::QuotaShare,
@@ -76,13 +76,13 @@ impl Requests {
                 }
                 Ok(_) => None,
                 Err(error) => {
-                    log::info!(node = link.index(), %error, "failed to query the node's quota reservations");
+                    tracing::info!(node = link.index(), %error, "failed to query the node's quota reservations");
                     return;
                 }
             };
 
             let Some((usage, since_ms)) = usage else {
-                log::warn!(
+                tracing::warn!(
                     node = link.index(),
                     "dropped a quota report that does not match the query"
                 );
@@ -93,7 +93,7 @@ impl Requests {
             let since_ms = if since_ms > LATEST_MS { clock::now_ms() } else { since_ms };
 
             if let Err(error) = self.store.learn(link.index(), usage, since_ms).await {
-                log::warn!(node = link.index(), %error, "failed to store the node's quota reservations");
+                tracing::warn!(node = link.index(), %error, "failed to store the node's quota reservations");
                 return;
             }
         }

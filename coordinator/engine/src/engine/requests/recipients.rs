@@ -1,6 +1,6 @@
 //! Compares recipients with the known addresses, for approvers and for the [`hold`].
 
-use quorate_coordinator_store::{failure::from_store, log, store::Record};
+use quorate_coordinator_store::{failure::from_store, store::Record};
 use quorate_policy::{
     chain::Address,
     document::Document,
@@ -65,7 +65,7 @@ impl Requests {
         }
 
         Box::pin(self.compare_recipients(record)).await.unwrap_or_else(|failure| {
-            log::warn!(request = %record.id, error = %failure.message, "failed to check the recipients of a waiting payment");
+            tracing::warn!(request = %record.id, error = %failure.message, "failed to check the recipients of a waiting payment");
             RecipientCheck::NotMade
         })
     }

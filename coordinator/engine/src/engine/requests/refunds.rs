@@ -8,7 +8,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
-    log,
     store::{RequestId, StoreError},
     transfer_machine::closing_run::NonSigningOutcome,
 };
@@ -35,7 +34,7 @@ impl Requests {
     /// Removes expired reservations, queries those of the nodes, and retries outstanding refunds.
     pub(super) async fn reconcile_quota(self: Arc<Self>) {
         if let Err(error) = self.store.forget(clock::now_ms()).await {
-            log::warn!(%error, "failed to remove expired quota reservations");
+            tracing::warn!(%error, "failed to remove expired quota reservations");
         }
         // A node that did not answer a signing request may or may not have reserved quota.
         self.refresh_quota_usage(&self.limit_counters()).await;
@@ -48,13 +47,13 @@ impl Requests {
         let unrefunded = match self.store.owed(clock::now_ms()).await {
             Ok(unrefunded) => unrefunded,
             Err(error) => {
-                log::warn!(%error, "failed to read outstanding refunds");
+                tracing::warn!(%error, "failed to read outstanding refunds");
                 return;
             }
         };
         for id in unrefunded {
             if let Err(error) = self.refund(id).await {
-                log::warn!(request = %id, %error, "failed to refund a request's quota");
+                tracing::warn!(request = %id, %error, "failed to refund a request's quota");
             }
         }
     }
@@ -70,14 +69,14 @@ impl Requests {
             NonSigningOutcome::Unknown => Ok(()),
             NonSigningOutcome::MayBeSigned { refusals } => {
                 let node = refusals.keys().next();
-                log::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
+                tracing::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
                 self.store.keep(id, clock::now_ms()).await
             }
             NonSigningOutcome::Committed(commitments) => {
                 let reserved_until_ms = self.broadcast_refund(id, commitments).await;
                 let complete = self.store.give_back(id, reserved_until_ms, clock::now_ms()).await?;
                 self.feed.notify();
-                log::info!(request = %id, complete, "refunded the quota of a failed request");
+                tracing::info!(request = %id, complete, "refunded the quota of a failed request");
                 Ok(())
             }
         }
@@ -115,7 +114,7 @@ impl Requests {
                     commitments.push(commitment);
                 }
                 Ok(_) => {
-                    log::warn!(request = %id, node = link.index(), "dropped an invalid non-signing commitment");
+                    tracing::warn!(request = %id, node = link.index(), "dropped an invalid non-signing commitment");
                     is_member_missing |= is_member(link);
                 }
                 Err(CallError::Refused(failure, cause))
@@ -124,7 +123,7 @@ impl Requests {
                     refusals.insert(link.index(), cause);
                 }
                 Err(error) => {
-                    log::info!(request = %id, node = link.index(), %error, "no non-signing commitment from this node");
+                    tracing::info!(request = %id, node = link.index(), %error, "no non-signing commitment from this node");
                     is_member_missing |= is_member(link);
                 }
             }
@@ -182,9 +181,9 @@ impl Requests {
                 Ok(node_frame::Body::Kept(answer)) => {
                     reserved_until_ms.insert(node, answer.until_ms);
                 }
-                Ok(_) => log::warn!(request = %id, node, "unexpected response type"),
+                Ok(_) => tracing::warn!(request = %id, node, "unexpected response type"),
                 Err(error) => {
-                    log::warn!(request = %id, node, %error, "refund failed; the node keeps its reservation for now");
+                    tracing::warn!(request = %id, node, %error, "refund failed; the node keeps its reservation for now");
                 }
             }
         }

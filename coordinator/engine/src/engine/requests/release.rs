@@ -6,7 +6,6 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
     ids::request_id_of,
-    log,
     state::{Event, State},
     store::{EvidenceRow, Move, Record, Release, RequestId, StoreError},
 };
@@ -81,7 +80,7 @@ impl Requests {
                         self.deadlines.add(AT_ONCE, Wake::Request(request_id_of(&transfer)));
                     }
                 }
-                log::info!(request = %record.id, wallet = record.status.wallet, signers = ?record.status.signers, "signature released");
+                tracing::info!(request = %record.id, wallet = record.status.wallet, signers = ?record.status.signers, "signature released");
                 TryOutcome::Ended
             }
             // No signature has left the coordinator. The same bytes are signed again with fresh
@@ -123,7 +122,7 @@ impl Requests {
 
     /// Ends a request with a failure, and starts the refund of its quota.
     pub(super) async fn fail(self: &Arc<Self>, record: &Record, failure: Failure) -> TryOutcome {
-        log::warn!(request = %record.id, code = ?failure.code(), reason = failure.message, "request failed");
+        tracing::warn!(request = %record.id, code = ?failure.code(), reason = failure.message, "request failed");
         let is_security_abort = failure.code() == FailureCode::SecurityAbort;
         match self.store.advance(record.id, Move::failed(failure, clock::now_ms())).await {
             Ok(record) => {
@@ -135,7 +134,7 @@ impl Requests {
             // Never retried automatically. A restart retries the request only if this failure was
             // never stored.
             Err(error) if is_security_abort && !matches!(error, StoreError::WrongState { .. }) => {
-                log::error!(%error, "failed to store a security abort");
+                tracing::error!(%error, "failed to store a security abort");
                 TryOutcome::Ended
             }
             Err(error) => self.on_transition_error(record.id, error).await,
@@ -158,11 +157,11 @@ impl Requests {
     /// Records the signer sets whose shares combined to an invalid signature.
     pub(super) async fn report_unexplained(&self, request: RequestId, sets: Vec<Vec<u16>>) {
         for nodes in sets {
-            log::error!(request = %request, ?nodes, "alert: a signature does not verify");
+            tracing::error!(request = %request, ?nodes, "alert: a signature does not verify");
             if let Err(error) =
                 self.store.count_failure(nodes, Some(request), clock::now_ms()).await
             {
-                log::error!(%error, "failed to record an invalid signature");
+                tracing::error!(%error, "failed to record an invalid signature");
             }
         }
     }
@@ -172,17 +171,17 @@ impl Requests {
         if nodes.is_empty() {
             return;
         }
-        log::error!(request = %request, ?nodes, "alert: security abort");
+        tracing::error!(request = %request, ?nodes, "alert: security abort");
         let detail = serde_json::json!({ "what": "security abort", "nodes": nodes });
         if let Err(error) = self.store.note("alert", Some(request), detail, clock::now_ms()).await {
-            log::error!(%error, "failed to store an alert");
+            tracing::error!(%error, "failed to store an alert");
         }
     }
 
     /// Records the faults and evidence of nodes that broke the protocol.
     pub(super) async fn record_culprits(&self, request: RequestId, culprits: Vec<Culprit>) {
         for culprit in culprits {
-            log::error!(node = culprit.index, fault = culprit.fault, request = %request, "alert: a node broke the protocol");
+            tracing::error!(node = culprit.index, fault = culprit.fault, request = %request, "alert: a node broke the protocol");
             if !culprit.evidence.is_empty() {
                 self.key_lifecycle.record_evidence(None, Some(request), culprit.evidence).await;
                 continue;
@@ -195,7 +194,7 @@ impl Requests {
                 fault: culprit.fault,
             };
             if let Err(error) = self.store.add_evidence(row).await {
-                log::error!(%error, "failed to store evidence");
+                tracing::error!(%error, "failed to store evidence");
             }
         }
     }

@@ -10,7 +10,6 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use quorate_coordinator_store::{
-    log,
     state::State,
     store::{NewApproval, Record, RequestId, StoreError},
 };
@@ -145,12 +144,12 @@ impl Requests {
         let id = gate.id().as_str();
         let counts_as = gate.silence().as_str();
         let host = self.gate.host.as_deref();
-        log::warn!(request = %record.id, gate = id, host, why, counts_as, "no answer from the risk gate");
+        tracing::warn!(request = %record.id, gate = id, host, why, counts_as, "no answer from the risk gate");
 
         let detail = serde_json::json!({"gate": id, "why": why, "counts_as": counts_as});
         let noted = self.store.note("gate-silent", Some(record.id), detail, clock::now_ms());
         if let Err(error) = noted.await {
-            log::error!(%error, "failed to record that the risk gate did not answer");
+            tracing::error!(%error, "failed to record that the risk gate did not answer");
         }
     }
 
@@ -189,13 +188,13 @@ impl Requests {
             match self.store.decide(record.id, Some(answer.clone()), evaluator, reach, now_ms).await
             {
                 Ok(decided) => {
-                    log::info!(request = %record.id, answer = answer.info.decision, "the risk gate has answered");
+                    tracing::info!(request = %record.id, answer = answer.info.decision, "the risk gate has answered");
                     self.apply_decision(decided, None);
                     return;
                 }
                 Err(StoreError::WrongState { .. } | StoreError::NotFound) => return,
                 Err(error) => {
-                    log::error!(request = %record.id, %error, "failed to store the risk gate's answer");
+                    tracing::error!(request = %record.id, %error, "failed to store the risk gate's answer");
                 }
             }
             if now_ms >= until_ms {

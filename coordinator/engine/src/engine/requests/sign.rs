@@ -12,7 +12,6 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
-    log,
     state::{Event, State},
     store::{Decision, Move, Record, RequestId, StoreError},
     transfer_machine::is_being_closed,
@@ -390,7 +389,7 @@ impl Requests {
         }
         let nodes = nodes.iter().copied().collect();
         if let Err(error) = self.store.unbook(id, nodes).await {
-            log::warn!(request = %id, %error, "failed to remove quota reservations");
+            tracing::warn!(request = %id, %error, "failed to remove quota reservations");
         }
     }
 

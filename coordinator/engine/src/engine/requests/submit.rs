@@ -8,7 +8,6 @@ use std::{
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
-    log,
     state::State,
     store::{Decision, RequestId, versions::ConflictQuery},
 };
@@ -125,7 +124,7 @@ impl Requests {
 
         // A request that is signed at once is logged when it ends.
         if is_new && record.state != State::Signing {
-            log::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request accepted");
+            tracing::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request accepted");
             if record.state == State::Announced {
                 self.signing.prefetch_commitments(&key);
                 if is_transfer {

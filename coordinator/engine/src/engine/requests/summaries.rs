@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
-    log,
     state::State,
     store::{RequestId, StoreError},
 };
@@ -246,7 +245,7 @@ impl Requests {
         let signed =
             SignedNodeSummary::verify(&self.cluster, id.as_bytes(), text.as_bytes(), &signature);
         let Some(signed) = signed.filter(|signed| signed.reading().node() == node) else {
-            log::warn!(node, request = %id, "dropped a transaction summary that does not verify");
+            tracing::warn!(node, request = %id, "dropped a transaction summary that does not verify");
             return None;
         };
 
@@ -262,7 +261,7 @@ impl Requests {
     ) {
         let node = signed.reading().node();
         let id = summaries.id;
-        log::error!(node, request = %id, "alert: a node signed a different transaction summary");
+        tracing::error!(node, request = %id, "alert: a node signed a different transaction summary");
         let detail = json!({
             "node": node,
             "reading": signed.text(),
@@ -275,7 +274,7 @@ impl Requests {
         let noting = self.tasks.spawn(async move {
             let noted = store.note("reading-differs", Some(id), detail, clock::now_ms());
             if let Err(error) = noted.await {
-                log::error!(node, request = %id, %error, "failed to store an alert");
+                tracing::error!(node, request = %id, %error, "failed to store an alert");
             }
         });
         let _logged = noting.await;

@@ -1,10 +1,7 @@
 //! Draining: operators exclude a node from signing, before maintenance or before its shares move to
 //! other nodes.
 
-use quorate_coordinator_store::{
-    failure::{from_store, unknown},
-    log,
-};
+use quorate_coordinator_store::failure::{from_store, unknown};
 use quorate_core::id::PartyIndex;
 use quorate_proto::v1::Failure;
 
@@ -29,7 +26,7 @@ impl Supervisor {
             .ok_or_else(unknown)?;
         self.store.set_drained(index.get(), drained, clock::now_ms()).await.map_err(from_store)?;
         self.signing.drain(index.get(), drained);
-        log::warn!(node = index.get(), drained, "node drain state changed");
+        tracing::warn!(node = index.get(), drained, "node drain state changed");
         Ok(index)
     }
 

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_coordinator_store::log;
 use quorate_proto::v1::{self, node_frame};
 use tokio::sync::mpsc;
 
@@ -94,7 +93,7 @@ impl Supervisor {
                 });
             }
             node_frame::Body::Failure(failure) => {
-                log::warn!(node = link.index(), code = ?failure.code(), reason = failure.message, "the node reported a failure");
+                tracing::warn!(node = link.index(), code = ?failure.code(), reason = failure.message, "the node reported a failure");
             }
             _ => {}
         }
@@ -104,7 +103,7 @@ impl Supervisor {
     /// two again.
     async fn store_alarm(self: Arc<Self>, node: u16, alarm: v1::PairAlarm) {
         let why: String = alarm.why.chars().take(MAX_REASON_CHARS).collect();
-        log::error!(node, peer = alarm.peer, generation = alarm.generation, why = ?why, "alert: a check between two nodes failed");
+        tracing::error!(node, peer = alarm.peer, generation = alarm.generation, why = ?why, "alert: a check between two nodes failed");
         let detail = serde_json::json!({
             "what": "pair alarm",
             "node": node,
@@ -114,13 +113,17 @@ impl Supervisor {
             "session": hex::encode(&alarm.session),
         });
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
-            log::error!(%error, "failed to store an alert");
+            tracing::error!(%error, "failed to store an alert");
         }
     }
 
     /// Handles a node's disconnection.
     fn on_node_disconnected(&self, link: &Link) {
-        log::warn!(node = link.index(), connected = self.links.count(), "lost the link to a node");
+        tracing::warn!(
+            node = link.index(),
+            connected = self.links.count(),
+            "lost the link to a node"
+        );
         self.tasks.spawn(Arc::clone(&self.key_lifecycle).end_lost_sessions_later(link.index()));
     }
 }

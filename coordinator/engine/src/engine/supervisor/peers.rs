@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use quorate_coordinator_store::{failure::from_store, log, store::News};
+use quorate_coordinator_store::{failure::from_store, store::News};
 use quorate_proto::v1::Failure;
 
 use super::Supervisor;
@@ -27,7 +27,7 @@ impl Supervisor {
                 }
             };
             if let Err(failure) = loaded {
-                log::error!(
+                tracing::error!(
                     reason = failure.message,
                     "failed to load a change made by another coordinator"
                 );
@@ -56,7 +56,7 @@ impl Supervisor {
 
     /// Takes over the work of a coordinator that has stopped responding.
     async fn take_over(&self) {
-        log::warn!("another coordinator has stopped; taking over its requests");
+        tracing::warn!("another coordinator has stopped; taking over its requests");
         self.requests.take_over_requests();
         if self.store.leads() {
             self.key_lifecycle.resume_ceremonies();

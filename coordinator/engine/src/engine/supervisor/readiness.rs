@@ -3,7 +3,6 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use quorate_coordinator_store::log;
 use quorate_policy::governance::Installed;
 use quorate_proto::v1;
 
@@ -114,7 +113,7 @@ impl Supervisor {
             loop {
                 tokio::time::sleep(PROBE_INTERVAL).await;
                 if let Err(error) = self.store.probe().await {
-                    log::warn!(%error, "test write to the store failed; payments are blocked");
+                    tracing::warn!(%error, "test write to the store failed; payments are blocked");
                 }
             }
         };

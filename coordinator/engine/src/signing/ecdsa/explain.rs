@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::{
     Error, Fault,
     ecdsa::{SigningRequest, blame::blame},
@@ -41,7 +40,7 @@ impl Run<'_> {
         let verdict = match blame(roster, request, entry, openings, responses, &explanations) {
             Ok(verdict) => verdict,
             Err(error) => {
-                log::error!(request = %self.job.id, task = self.number, %error, "failed to assign blame for an invalid signature");
+                tracing::error!(request = %self.job.id, task = self.number, %error, "failed to assign blame for an invalid signature");
                 return false;
             }
         };
@@ -52,7 +51,7 @@ impl Run<'_> {
             }
         }
         for abort in &verdict.guilty {
-            log::error!(request = %self.job.id, task = self.number, signers = ?set, fault = %abort.fault, "alert: a signer caused an invalid signature");
+            tracing::error!(request = %self.job.id, task = self.number, signers = ?set, fault = %abort.fault, "alert: a signer caused an invalid signature");
             self.accuse(abort);
         }
         !verdict.guilty.is_empty()
@@ -99,13 +98,13 @@ impl Run<'_> {
                     explanations.push(envelope);
                 }
                 Ok(_) => {
-                    log::warn!(
+                    tracing::warn!(
                         node = link.index(),
                         "dropped an explanation that the node did not sign"
                     );
                 }
                 Err(error) => {
-                    log::warn!(node = link.index(), %error, "no explanation from this node");
+                    tracing::warn!(node = link.index(), %error, "no explanation from this node");
                 }
             }
         }

@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::FutureExt as _;
-use quorate_coordinator_store::log;
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use crate::{
@@ -14,9 +13,6 @@ use crate::{
     },
     tasks::join_all,
 };
-
-/// Operators' filters contain this target.
-const LOG_TARGET: &str = "coordinator::signing::ecdsa";
 
 impl Signing {
     /// Asks the nodes of a set for entries, unless a recent request is enough. They report them
@@ -71,7 +67,7 @@ impl Signing {
     /// Records the entries of a set that a node holds.
     pub(crate) fn record_entries(&self, link: &Link, list: &v1::PoolEntries) {
         if !self.entries.record(link, self.links.roster().len(), list) {
-            log::warn!(target: LOG_TARGET, node = link.index(), "dropped an invalid list of pool entries");
+            tracing::warn!(node = link.index(), "dropped an invalid list of pool entries");
         }
     }
 

@@ -11,7 +11,6 @@ use super::{
     Address,
     connection::{CALL_TIMEOUT, failed},
 };
-use crate::log;
 
 pub(super) const FILE: &str = include_str!("../address_parts.sql");
 
@@ -48,7 +47,7 @@ pub(super) fn build_in_background(address: Address) -> Result<(), StoreError> {
     let build = move || {
         for _ in 0..MAX_ATTEMPTS {
             let Err(error) = connect_and_build(&address) else { return };
-            log::warn!(%error, "failed to build a search index; if this repeats, correct the cause and restart the coordinator");
+            tracing::warn!(%error, "failed to build a search index; if this repeats, correct the cause and restart the coordinator");
             thread::sleep(PAUSE);
         }
     };
@@ -79,7 +78,7 @@ fn build_missing(connection: &Connection) -> Result<(), CallError> {
             continue;
         }
 
-        log::info!(index = name, "building a search index");
+        tracing::info!(index = name, "building a search index");
         // An interrupted build leaves an invalid index.
         run(connection, &format!("DROP INDEX CONCURRENTLY IF EXISTS {name}"))?;
         run(connection, &format!("CREATE INDEX CONCURRENTLY IF NOT EXISTS {name} {definition}"))?;

@@ -25,7 +25,6 @@ use super::{
     address::Session,
     connection::failed,
 };
-use crate::log;
 
 /// Interval at which a coordinator sends its heartbeat and checks the others'.
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -96,7 +95,7 @@ impl Drop for Peers {
     fn drop(&mut self) {
         self.news.get_mut().close();
         if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
-            log::error!("the thread that watches other coordinators panicked");
+            tracing::error!("the thread that watches other coordinators panicked");
         }
     }
 }
@@ -146,7 +145,7 @@ impl PeerMonitor {
             match open.and_then(|open| self.watch_once(&open).map(|()| open)) {
                 Ok(open) => session = Some(open),
                 Err(error) => {
-                    log::warn!(%error, "failed to watch other coordinators; will retry");
+                    tracing::warn!(%error, "failed to watch other coordinators; will retry");
                     // The leader is unknown.
                     self.is_leader.store(false, Ordering::Relaxed);
                     std::thread::sleep(HEARTBEAT);
@@ -157,7 +156,7 @@ impl PeerMonitor {
         if let Some(session) = session
             && let Err(error) = self.deregister(&session.connection)
         {
-            log::debug!(%error, "failed to deregister this coordinator; its heartbeat will expire");
+            tracing::debug!(%error, "failed to deregister this coordinator; its heartbeat will expire");
         }
     }
 

@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use quorate_net::postgres::Connector;
 use tokio::sync::watch;
 
-use crate::{log, store::StoreError};
+use crate::store::StoreError;
 
 /// Selects a text that differs on another server, after a restart, after `pg_restore` has
 /// recreated the tables, and in a copy from a template, whose tables keep their OIDs.
@@ -42,7 +42,11 @@ impl ServerPin {
             if *is_broken {
                 return false;
             }
-            log::warn!(server, cause, "the coordinator restarts once the database accepts writes");
+            tracing::warn!(
+                server,
+                cause,
+                "the coordinator restarts once the database accepts writes"
+            );
             self.connector.interrupt();
             *is_broken = true;
             true

@@ -1,5 +1,7 @@
 //! Checks with SQLite's query plans that list queries use indexes.
 
+use std::assert_matches;
+
 use rusqlite::{Connection, params_from_iter, types::Null};
 
 use super::connect;
@@ -64,7 +66,7 @@ fn lists_of_the_books_seek_to_both_time_and_number() {
         for order in [Order::OldestFirst, Order::NewestFirst] {
             let plan = plan(&db, &scan_sql(owner, order, ""));
             let bounds = "kind=? AND (time_ms,number)>(?,?) AND (time_ms,number)<(?,?))";
-            assert!(matches!(&plan[..], [step] if step.ends_with(bounds)), "{plan:?}");
+            assert_matches!(&plan[..], [step] if step.ends_with(bounds), "{plan:?}");
         }
     }
 }

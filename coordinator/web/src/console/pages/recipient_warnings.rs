@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use quorate_coordinator_engine::clock;
-use quorate_coordinator_store::log;
 use quorate_policy::{
     chain::Address,
     recipients::{KnownAddresses, Payee, RecipientWarning},
@@ -64,7 +63,7 @@ impl RecipientCheck {
         let found = visit.calls.known_addresses(recipients.clone()).await;
         let is_partial = found.is_err();
         let known = found.unwrap_or_else(|failure| {
-            log::warn!(error = %failure.message, "failed to compare recipients with known addresses");
+            tracing::warn!(error = %failure.message, "failed to compare recipients with known addresses");
             let mut listed = KnownAddresses::new(&recipients);
             listed.add_policy(visit.document(), clock::now_ms());
             listed

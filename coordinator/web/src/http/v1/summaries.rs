@@ -37,7 +37,7 @@ struct Readings {
     /// False where a node differs and is not outvoted.
     allow_approval: bool,
     nodes: Vec<NodeReading>,
-    /// The summary version: 2. A coordinator of 0.1.7 may also answer with 1.
+    /// The summary version: 2.
     #[schema(required = false)]
     version: u32,
 }
@@ -68,7 +68,7 @@ impl From<&CheckedNodeSummary> for NodeReading {
 }
 
 async fn read(call: Call) -> Result<Readings, Problem> {
-    // Clients of 0.1.7 send this parameter, so it is validated although it selects nothing.
+    // The API documents this parameter, so it is validated although it selects nothing.
     call.number::<u8>(&MAX_VERSION)?;
     let readings = call.calls.summaries(RequestId::from_bytes(call.id()?)).await?;
     Ok(Readings {

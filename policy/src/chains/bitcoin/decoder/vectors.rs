@@ -1,5 +1,7 @@
 //! The published test vectors of BIP 143 and BIP 341 (sighashes) and of BIP 370.
 
+use std::assert_matches;
+
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bitcoin::{
     Amount, ScriptBuf, Transaction, TxOut,
@@ -117,10 +119,7 @@ fn bip_370() {
             "invalid" => assert!(found.is_err(), "{case}"),
             // Some valid vectors have a final script, which the decoder refuses as already signed.
             "valid" => {
-                assert!(
-                    matches!(found, Ok(_) | Err(BitcoinRefusal::Field(8))),
-                    "{case}: {found:?}"
-                );
+                assert_matches!(found, Ok(_) | Err(BitcoinRefusal::Field(8)), "{case}: {found:?}");
             }
             lock_time => {
                 let found = found.unwrap().tx.lock_time.to_consensus_u32();

@@ -1,5 +1,7 @@
 //! The grounds on which a restored node takes single records, in cases outside the search.
 
+use std::assert_matches;
+
 use quorate_policy::records::book::catch_up::{CaughtUp, Obstacle};
 
 use super::*;
@@ -79,10 +81,7 @@ fn a_key_retirement_needs_a_file_and_only_the_own_one_outlasts_its_signers() {
     for (survivor, has_signers) in [(retired, true), (removed, false)] {
         let case = Case::new(&base, &survivor);
         let refusal = case.recover(survivor.policy()).unwrap_err();
-        assert!(
-            matches!(refusal[..], [Obstacle::LackingStops { node: HONEST, .. }]),
-            "{refusal:?}"
-        );
+        assert_matches!(refusal[..], [Obstacle::LackingStops { node: HONEST, .. }], "{refusal:?}");
         for is_running in [true, false] {
             for file_of in [1, HONEST] {
                 let case =

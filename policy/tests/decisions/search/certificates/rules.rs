@@ -1,5 +1,6 @@
 //! The rules of certificates, in cases outside the search.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -115,7 +116,7 @@ fn a_node_that_has_voted_refuses_a_veto_but_follows_its_certificate() {
     let [_, loosening, veto] = versions();
     let book = voted(&loosening);
     let refusal = submitted(&book, &veto, 1).unwrap_err();
-    assert!(matches!(refusal, RecordError::Policy(GovernanceError::Pending { .. })), "{refusal}");
+    assert_matches!(refusal, RecordError::Policy(GovernanceError::Pending { .. }));
     assert!(activates(&book, &veto, certificate(&veto, &[2, 3])));
 }
 

@@ -21,9 +21,6 @@ use crate::codec::Malformed;
 use crate::rows::{Change, Lookup, RowError, Table};
 use crate::time::{TimeSpan, WitnessedTime};
 
-/// The target by which released log filters select these events.
-const LOG_TARGET: &str = "signer_node::engine::state::limits::ledger::archive";
-
 /// Maximum number of cached records.
 const CACHE_SIZE: usize = 1_024;
 
@@ -82,7 +79,7 @@ impl Archive {
     fn cached_totals(&self, scope: &str) -> Option<Arc<Totals>> {
         let found = self.find(scope);
         let found = found.inspect_err(|error| {
-            tracing::error!(target: LOG_TARGET, %error, scope, "failed to read archived spending; the limits of this scope count as exhausted");
+            tracing::error!(%error, scope, "failed to read archived spending; the limits of this scope count as exhausted");
         });
         let found = found.ok()?;
 

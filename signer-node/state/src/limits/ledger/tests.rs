@@ -1,5 +1,7 @@
 #![expect(clippy::arithmetic_side_effects, reason = "small numbers of a test")]
 
+use std::assert_matches;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
@@ -286,7 +288,7 @@ fn a_reservation_without_a_share_can_be_refunded() {
     let holders = three();
     let at = now(START_MS, START_MS);
     ledger.record(&LedgerRow::Reserved(proof_scope(1, START_MS, 30)));
-    assert!(matches!(ledger.refund_status(&request(1)), RefundStatus::Refundable(_)));
+    assert_matches!(ledger.refund_status(&request(1)), RefundStatus::Refundable(_));
     assert!(!fits(&limit_check(&ledger, &holders, 2, at), 1, 90));
     assert!(limit_check(&ledger, &holders, 2, at).conflict(&[1; 32]).is_some());
     ledger.record(&LedgerRow::Refunded { intent: request(1), number: 1 });
@@ -381,7 +383,7 @@ fn an_overflowing_amount_exhausts_the_limit() {
     let other = limit_check(&ledger, &holders, 2, at);
     let mut endless = demand(1, 0);
     endless.limit = Amount::MAX;
-    assert!(matches!(other.weigh(&endless, &[]), Some(LimitOutcome::Exceeds { .. })));
+    assert_matches!(other.weigh(&endless, &[]), Some(LimitOutcome::Exceeds { .. }));
 }
 
 #[test]

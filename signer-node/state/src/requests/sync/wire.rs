@@ -6,26 +6,22 @@
 //!
 //! | second byte | contents |
 //! |---|---|
-//! | 4 | a query without its cutoff: `u16be` bucket |
-//! | 5 | its page: `u8` knows all keys, `u16be` next bucket, list of keys with their requests |
 //! | 16 | a query: `u16be` bucket, `u64be` cutoff |
-//! | 17 | its page: the query, then as in 5 |
+//! | 17 | its page: the query, `u8` knows all keys, `u16be` next bucket, list of keys with their requests |
 //!
-//! This build asks only with 16. A node of 0.1.7 asks with 4 until it knows its peer's versions.
+//! The values 4 and 5 are reserved.
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::governance::replication::RECORDS;
 use crate::requests::idempotency::decode_binding;
 use crate::rows::RowPage;
 
-const BARE_QUERY: u8 = 4;
-const BARE_PAGE: u8 = 5;
 const QUERY: u8 = 16;
 const PAGE: u8 = 17;
 
-/// Returns whether a message's second byte marks a [`ReceivedQuery`].
+/// Returns whether a message's second byte marks a [`KeyQuery`].
 pub const fn is_key_query(kind: u8) -> bool {
-    matches!(kind, BARE_QUERY | QUERY)
+    kind == QUERY
 }
 
 /// Returns whether a message's second byte marks a [`KeyPage`].
@@ -70,42 +66,6 @@ impl KeyQuery {
             return Err(Malformed("idempotency key message"));
         }
         Ok(Self { bucket: reader.u16()?, cutoff_ms: reader.u64()? })
-    }
-}
-
-/// A query in either of the forms that peers send.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReceivedQuery {
-    /// A query with its cutoff.
-    Full(KeyQuery),
-    /// A query that has only its bucket.
-    Bare(u16),
-}
-
-impl ReceivedQuery {
-    /// Decodes a query.
-    pub fn decode(message: &[u8]) -> Result<Self, Malformed> {
-        match *message {
-            [RECORDS, BARE_QUERY, high, low] => Ok(Self::Bare(u16::from_be_bytes([high, low]))),
-            _ => KeyQuery::decode(message).map(Self::Full),
-        }
-    }
-
-    /// The first bucket of the page.
-    pub const fn bucket(self) -> u16 {
-        match self {
-            Self::Full(KeyQuery { bucket, .. }) | Self::Bare(bucket) => bucket,
-        }
-    }
-
-    /// Encodes the answer from stored rows, in the form of the query.
-    pub fn answer(self, page: RowPage, knows_all_keys: bool) -> Vec<u8> {
-        match self {
-            Self::Full(query) => query.answer(page, knows_all_keys),
-            Self::Bare(_) => {
-                encode_page(Writer::new().u8(RECORDS).u8(BARE_PAGE), page, knows_all_keys)
-            }
-        }
     }
 }
 
@@ -159,19 +119,9 @@ mod tests {
         let query = KeyQuery { bucket: 0x0102, cutoff_ms: 9 };
         assert_eq!(query.encode(), [4, 16, 1, 2, 0, 0, 0, 0, 0, 0, 0, 9]);
 
-        let received = ReceivedQuery::decode(&query.encode()).unwrap();
+        let received = KeyQuery::decode(&query.encode()).unwrap();
         let page = received.answer((Vec::new(), Some(7)), true);
         assert_eq!(page[..15], [4, 17, 1, 2, 0, 0, 0, 0, 0, 0, 0, 9, 1, 0, 7]);
         assert_eq!(KeyPage::decode(&page).unwrap().query, query);
-    }
-
-    #[test]
-    fn a_bare_query_is_answered_but_a_bare_page_is_not_accepted() {
-        let received = ReceivedQuery::decode(&[4, 4, 1, 2]).unwrap();
-        assert_eq!(received.bucket(), 0x0102);
-
-        let page = received.answer((Vec::new(), Some(7)), true);
-        assert_eq!(page[..5], [4, 5, 1, 0, 7]);
-        assert!(KeyPage::decode(&page).is_err());
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use quorate_coordinator_store::log;
 use quorate_policy::{
     chain::Address,
     governance::SignedDocument,
@@ -130,7 +129,7 @@ impl Governance {
         if !is_known {
             self.record_sign_counts(&signatures).await?;
             self.store_records(after.clone(), &[*id]).await?;
-            log::info!(record = %id, "address book record accepted");
+            tracing::info!(record = %id, "address book record accepted");
         }
         Ok((after, now_ms))
     }

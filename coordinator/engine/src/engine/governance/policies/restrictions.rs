@@ -4,7 +4,6 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_coordinator_store::log;
 use quorate_policy::{
     document::restriction::{self, Restriction},
     governance::{Installed, SignedDocument},
@@ -106,7 +105,7 @@ impl Governance {
         self.record_sign_counts(&signed.signatures).await?;
         self.store_records(after, &[*id]).await?;
         let by = signed.signatures.first().map(|first| first.person());
-        log::warn!(record = %id, by, "restriction accepted");
+        tracing::warn!(record = %id, by, "restriction accepted");
         Ok(())
     }
 

@@ -14,10 +14,7 @@ use quorate_policy::{
     records::{self, GovernanceRecord, Moment},
     time::format_utc,
 };
-use quorate_proto::{
-    v1::{self, Failure, FailureCode},
-    versions::POLICY_SCHEMA_4,
-};
+use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{info, no_policy, policy_row, refused, signed_document};
 use crate::{engine::governance::Governance, links::Link};
@@ -161,22 +158,7 @@ impl Governance {
             .hint("`quorate node status` shows what the node waits for; the coordinator then takes the policy from the nodes"))
     }
 
-    /// Refuses while a connected node cannot read schema 4, because it would keep the previous
-    /// version.
-    fn check_nodes_read_schema_4(&self) -> Result<(), Failure> {
-        let links = self.links.all();
-        let older = links.iter().filter(|link| link.version() < POLICY_SCHEMA_4);
-        let older = Vec::from_iter(older.map(|link| format!("node {}", link.index())));
-        if older.is_empty() {
-            return Ok(());
-        }
-
-        let message = format!("the build of {} cannot read policy schema 4", older.join(", "));
-        Err(Failure::new(FailureCode::Version, message)
-            .hint("upgrade every node first; `quorate cluster upgrade-check` says which is next"))
-    }
-
-    /// Refuses a document with a schema or a chain family that a node lacks, or a first risk gate
+    /// Refuses a document with a chain family that a node lacks, or a first risk gate
     /// for which this coordinator has no address.
     pub(in crate::engine::governance) fn check_support(
         &self,
@@ -184,11 +166,6 @@ impl Governance {
         after: &Document,
     ) -> Result<(), Failure> {
         let before = before.map(Installed::document);
-
-        // Once the schema is in force, a node must not block every change by claiming an old build.
-        if after.schema() >= 4 && before.is_none_or(|before| before.schema() < 4) {
-            self.check_nodes_read_schema_4()?;
-        }
 
         let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();
         let quota_holders = after.quota_holders().cloned().unwrap_or_else(all_nodes);

@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::{Mutex, MutexGuard};
 use prost::bytes::Bytes;
-use quorate_coordinator_store::{
-    log,
-    store::{KeyRow, KeyStage},
-};
+use quorate_coordinator_store::store::{KeyRow, KeyStage};
 use quorate_core::{
     id::{KeyId, RequestId},
     keys::PublicKeyPackage,
@@ -89,7 +86,7 @@ impl Ceremonies {
         let listener =
             self.listeners.lock().get(&request_id).map(|listener| listener.sender.clone());
         if listener.is_some_and(|listener| listener.try_send((index, progress)).is_err()) {
-            log::warn!(node = index, "dropped a key generation progress message");
+            tracing::warn!(node = index, "dropped a key generation progress message");
         }
     }
 

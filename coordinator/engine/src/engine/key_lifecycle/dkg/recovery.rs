@@ -8,10 +8,7 @@ use std::{
 };
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::{
-    log,
-    store::{KeyRow, KeyStage, KeyStep},
-};
+use quorate_coordinator_store::store::{KeyRow, KeyStage, KeyStep};
 use quorate_core::id::{KeyId, RequestId};
 use quorate_proto::{
     convert::protocol,
@@ -176,10 +173,10 @@ impl KeyLifecycle {
             return;
         }
         if let Err(error) = self.store.add_key(row.clone()).await {
-            log::error!(name = row.name, %error, "failed to recover a key from the nodes");
+            tracing::error!(name = row.name, %error, "failed to recover a key from the nodes");
             return;
         }
-        log::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
+        tracing::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
         self.complete_with_nodes(row);
     }
 
@@ -200,14 +197,14 @@ impl KeyLifecycle {
         let resumed = self.store.step_key(*request_id.as_bytes(), KeyStep::Resume, clock::now_ms());
         match resumed.await {
             Ok(row) => {
-                log::warn!(
+                tracing::warn!(
                     name = row.name,
                     "the nodes finished a key generation that the coordinator had aborted; resuming it"
                 );
                 self.complete_with_nodes(row);
             }
             Err(error) => {
-                log::error!(name = state.name, %error, "failed to recover a key from the nodes");
+                tracing::error!(name = state.name, %error, "failed to recover a key from the nodes");
             }
         }
     }

@@ -8,7 +8,6 @@ use std::{
 };
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::{
     id::{Attempt, Epoch, KeyId, PartyIndex},
     reshare::Request,
@@ -208,7 +207,7 @@ impl KeyLifecycle {
             has_sent_parts: false,
         };
 
-        log::info!(key = %key.row.name, epoch = running.epoch.0, attempt = running.attempt.0, "reshare attempt started");
+        tracing::info!(key = %key.row.name, epoch = running.epoch.0, attempt = running.attempt.0, "reshare attempt started");
         for number in participants {
             self.spawn_session(number, id, authority, key, request);
         }
@@ -274,7 +273,7 @@ impl KeyLifecycle {
                 self.accept_stray_certificate(number, progress.certificate);
             }
             Err(TrySendError::Full((node, _))) => {
-                log::warn!(node, "dropped a reshare progress message");
+                tracing::warn!(node, "dropped a reshare progress message");
             }
         }
     }
@@ -288,7 +287,7 @@ impl KeyLifecycle {
         let lifecycle = Arc::clone(self);
         self.tasks.spawn(async move {
             if let Err(failure) = lifecycle.accept_certificate(&certificate).await {
-                log::warn!(
+                tracing::warn!(
                     node = number,
                     reason = failure.message,
                     "failed to process a certificate"
@@ -457,7 +456,11 @@ impl KeyLifecycle {
         if !progress.certificate.is_empty()
             && let Err(failure) = self.accept_certificate(&progress.certificate).await
         {
-            log::warn!(node = number, reason = failure.message, "failed to process a certificate");
+            tracing::warn!(
+                node = number,
+                reason = failure.message,
+                "failed to process a certificate"
+            );
         }
 
         if progress.is(CeremonyStage::Aborted) && !running.parts.contains_key(&number) {
@@ -518,7 +521,7 @@ impl KeyLifecycle {
                     }
                     Ok(_) => {}
                     Err(error) => {
-                        log::warn!(node = link.index(), %error, "failed to send certificate parts");
+                        tracing::warn!(node = link.index(), %error, "failed to send certificate parts");
                     }
                 }
             });

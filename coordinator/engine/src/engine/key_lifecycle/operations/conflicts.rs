@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::{
     id::KeyId,
     lineage::{LineageRefusal, Sharing},
 };
 use quorate_proto::v1::{self, coordinator_frame};
 
-use super::sharings::{LOG_TARGET, NODE_TIMEOUT};
+use super::sharings::NODE_TIMEOUT;
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};
 
 /// The conflicts reported since the process started. A node on a fork shows its chain every second.
@@ -64,7 +63,7 @@ impl KeyLifecycle {
             self.tasks.spawn(async move {
                 let body = coordinator_frame::Body::Activate(activate);
                 if let Err(error) = link.call(body, NODE_TIMEOUT).await {
-                    log::warn!(target: LOG_TARGET, node = link.index(), %error, "the node returned an error for a conflicting certificate");
+                    tracing::warn!(node = link.index(), %error, "the node returned an error for a conflicting certificate");
                 }
             });
         }
@@ -77,7 +76,7 @@ impl KeyLifecycle {
             return;
         }
 
-        log::error!(target: LOG_TARGET, key = %key.row.name, node, "alert: a node has two conflicting certified sharings and has stopped signing with the key");
+        tracing::error!(key = %key.row.name, node, "alert: a node has two conflicting certified sharings and has stopped signing with the key");
         let detail = serde_json::json!({
             "what": "conflict",
             "key": hex::encode(key.id()),
@@ -87,7 +86,7 @@ impl KeyLifecycle {
     }
 
     async fn alert_contradiction(&self, key: &Key, refusal: &LineageRefusal) {
-        log::error!(target: LOG_TARGET, key = %key.row.name, %refusal, "alert: a certificate conflicts with the key's lineage; follow docs/runbooks/key-fork.md");
+        tracing::error!(key = %key.row.name, %refusal, "alert: a certificate conflicts with the key's lineage; follow docs/runbooks/key-fork.md");
         let detail = serde_json::json!({
             "what": "contradicting certificate",
             "key": hex::encode(key.id()),
@@ -98,7 +97,7 @@ impl KeyLifecycle {
 
     async fn store_conflict_alert(&self, detail: serde_json::Value) {
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
-            log::error!(target: LOG_TARGET, %error, "failed to store an alert");
+            tracing::error!(%error, "failed to store an alert");
         }
     }
 }

@@ -10,7 +10,6 @@ use std::{
 
 use parking_lot::Mutex;
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::{
     id::{Attempt, Epoch, KeyId},
     reshare::Certificate,
@@ -18,10 +17,7 @@ use quorate_core::{
 use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
 use tokio::sync::{Notify, futures::Notified};
 
-use super::{
-    EpochAndAttempt,
-    sharings::{LOG_TARGET, NODE_TIMEOUT},
-};
+use super::{EpochAndAttempt, sharings::NODE_TIMEOUT};
 use crate::{engine::key_lifecycle::KeyLifecycle, keys::Key, links::Link};
 
 /// Time that a node resharing many keys gets to acknowledge its own certificate, before it is sent
@@ -202,7 +198,7 @@ impl KeyLifecycle {
                 }
                 Ok(_) => return Delivery::Failed,
                 Err(error) => {
-                    log::warn!(target: LOG_TARGET, node = link.index(), key = %key.row.name, %error, "failed to send a certificate; will retry");
+                    tracing::warn!(node = link.index(), key = %key.row.name, %error, "failed to send a certificate; will retry");
                     if error.is_refusal(FailureCode::NeedCertificate) {
                         return Delivery::PredecessorMissing;
                     }

@@ -7,7 +7,6 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
-    log,
     store::{KeyRow, KeyStage, KeyStep},
 };
 use quorate_core::{
@@ -21,7 +20,7 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
 };
 
-use super::sharings::{LOG_TARGET, NODE_TIMEOUT};
+use super::sharings::NODE_TIMEOUT;
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key, links::Link};
 
 fn malformed(message: impl Into<String>) -> Failure {
@@ -194,7 +193,7 @@ impl KeyLifecycle {
             return Ok(());
         }
 
-        log::warn!(target: LOG_TARGET, name = row.name, "the nodes have a key that the store lacks; recovering it");
+        tracing::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
         // End a generation that is waiting for nodes which may never reconnect.
         self.ceremonies.close(&request_id);
         if !self.ceremonies.has(&request_id) {

@@ -4,7 +4,6 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::id::KeyId;
 use quorate_proto::{
     convert::protocol,
@@ -89,7 +88,7 @@ impl KeyLifecycle {
             };
             if reported > key.sharing().epoch_and_attempt() {
                 if let Err(failure) = self.catch_up_from(link, &key_id).await {
-                    log::warn!(node = link.index(), key = %key.row.name, reason = failure.message, "failed to fetch the key history from a node that is ahead");
+                    tracing::warn!(node = link.index(), key = %key.row.name, reason = failure.message, "failed to fetch the key history from a node that is ahead");
                 }
             } else {
                 self.update_node(link, &key).await;
@@ -126,7 +125,7 @@ impl KeyLifecycle {
                 continue;
             }
             if let Err(failure) = self.recover_unknown_key(&key_id, &links).await {
-                log::warn!(
+                tracing::warn!(
                     key = hex::encode(key_id),
                     reason = failure.message,
                     "failed to recover a key from the nodes"
@@ -150,7 +149,7 @@ impl KeyLifecycle {
                     Ok(node_frame::Body::Attestation(answer)) => Some(answer.signed),
                     Ok(_) => None,
                     Err(error) => {
-                        log::warn!(node = other.index(), %error, "failed to get an attestation about another node");
+                        tracing::warn!(node = other.index(), %error, "failed to get an attestation about another node");
                         None
                     }
                 }
@@ -166,7 +165,7 @@ impl KeyLifecycle {
             Ok(node_frame::Body::Status(status)) => link.note_status(status),
             Ok(_) => {}
             Err(error) => {
-                log::warn!(node = link.index(), %error, "catch-up failed; the node restored from a backup stays locked");
+                tracing::warn!(node = link.index(), %error, "catch-up failed; the node restored from a backup stays locked");
             }
         }
     }

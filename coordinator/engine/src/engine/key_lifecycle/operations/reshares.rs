@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc, time::Duration};
 
-use quorate_coordinator_store::{failure::from_store, log};
+use quorate_coordinator_store::failure::from_store;
 use quorate_core::{
     id::{Attempt, KeyId, NodeId, PartyIndex},
     reshare::Request,
@@ -153,7 +153,11 @@ impl KeyLifecycle {
     }
 
     async fn fail_key(&self, id: &OperationId, key_id: &KeyId, failure: Failure) {
-        log::error!(key = hex::encode(key_id), reason = failure.message, "failed to reshare a key");
+        tracing::error!(
+            key = hex::encode(key_id),
+            reason = failure.message,
+            "failed to reshare a key"
+        );
         self.update_key_status(id, key_id, |key| {
             key.set_state(OperationStage::Failed);
             key.failure = Some(failure);
@@ -165,7 +169,7 @@ impl KeyLifecycle {
     /// Stores a status on which nothing further depends, so a failure is only logged.
     async fn store_progress(&self, id: &OperationId) {
         if let Err(error) = self.store_operation(id).await {
-            log::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
+            tracing::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
         }
     }
 
@@ -275,7 +279,7 @@ impl KeyLifecycle {
                 return Err(failure.into());
             }
 
-            log::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "reshare attempt failed");
+            tracing::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "reshare attempt failed");
             self.update_key_status(id, key_id, |status| {
                 status.set_state(OperationStage::Queued);
                 status.failure = Some(failure);
@@ -351,7 +355,7 @@ impl KeyLifecycle {
                 return;
             }
             if begun.elapsed() >= ACK_TIMEOUT {
-                log::warn!(key = %key.row.name, nodes = ?missing, "these members have not acknowledged the new sharing; will retry when they connect");
+                tracing::warn!(key = %key.row.name, nodes = ?missing, "these members have not acknowledged the new sharing; will retry when they connect");
                 return;
             }
 

@@ -3,7 +3,6 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, PartyIndex};
 use quorate_policy::statement::{KeyExport, Retirement};
 use quorate_proto::{
@@ -33,7 +32,7 @@ async fn send_retirement(link: &Link, statements: Vec<Bytes>) -> bool {
         Ok(node_frame::Body::KeyState(_)) => true,
         Ok(_) => false,
         Err(error) => {
-            log::warn!(node = link.index(), %error, "failed to send a key retirement");
+            tracing::warn!(node = link.index(), %error, "failed to send a key retirement");
             false
         }
     }
@@ -216,7 +215,7 @@ impl KeyLifecycle {
                 Ok(node_frame::Body::Exported(part))
                     if part.key_id.as_ref() == key_id.as_bytes() && part.index == index(&link) =>
                 {
-                    log::error!(node = number, key = %key.row.name, "alert: a node has exported its share of a key");
+                    tracing::error!(node = number, key = %key.row.name, "alert: a node has exported its share of a key");
                     exported.push(part);
                 }
                 Ok(_) => reasons.push(format!("node {number}: {}", CallError::WrongKind)),
@@ -234,7 +233,7 @@ impl KeyLifecycle {
     async fn store_exports(&self, id: &OperationId, key_id: &KeyId, exported: &[v1::Exported]) {
         self.update_status(id, |status| status.exported = exported.to_vec());
         if let Err(error) = self.store_operation(id).await {
-            log::error!(order = hex::encode(id), %error, "failed to store an exported share; will request it again");
+            tracing::error!(order = hex::encode(id), %error, "failed to store an exported share; will request it again");
         }
 
         let detail = serde_json::json!({
@@ -244,7 +243,7 @@ impl KeyLifecycle {
             "given": exported.len(),
         });
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
-            log::error!(%error, "failed to store an alert");
+            tracing::error!(%error, "failed to store an alert");
         }
     }
 }

@@ -8,7 +8,6 @@ use std::{
 };
 
 use prost::bytes::Bytes;
-use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, NodeId};
 use quorate_policy::governance::{SCHEDULED_ATTEMPTS, refresh_every};
 use quorate_proto::{
@@ -198,7 +197,7 @@ impl KeyLifecycle {
             return;
         }
 
-        log::error!(key = %key.row.name, due_ms = schedule.due_ms, "alert: the refresh of a key is overdue");
+        tracing::error!(key = %key.row.name, due_ms = schedule.due_ms, "alert: the refresh of a key is overdue");
         let detail = serde_json::json!({
             "what": "refresh overdue",
             "key": hex::encode(key_id),
@@ -206,7 +205,7 @@ impl KeyLifecycle {
             "due_ms": schedule.due_ms,
         });
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
-            log::error!(%error, "failed to store an alert");
+            tracing::error!(%error, "failed to store an alert");
         }
     }
 
@@ -244,11 +243,11 @@ impl KeyLifecycle {
 
         self.track_operation(id, None, status);
         if let Err(error) = self.store_operation(&id).await {
-            log::error!(%error, "failed to store a scheduled refresh");
+            tracing::error!(%error, "failed to store a scheduled refresh");
             self.operations.table().remove(&id);
             return None;
         }
-        log::info!(key = %key.row.name, "a refresh is due");
+        tracing::info!(key = %key.row.name, "a refresh is due");
 
         let (_, stop) = self.operations.claim(&id)?;
         Some(QueuedRefresh { id, key: key_id, stop })

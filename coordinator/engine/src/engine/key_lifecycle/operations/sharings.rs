@@ -7,7 +7,6 @@ use std::{sync::Arc, time::Duration};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::{from_store, unknown},
-    log,
     store::SharingRow,
 };
 use quorate_core::{
@@ -20,9 +19,6 @@ use quorate_proto::v1::{Failure, FailureCode};
 
 use super::{EpochAndAttempt, delivery::reported_sharing};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, error::malformed};
-
-/// The log target of everything about sharings. Operators' filters contain it.
-pub(super) const LOG_TARGET: &str = "coordinator::engine::key_lifecycle::operations::sharings";
 
 /// Timeout for a node to store a certificate or return a key's history.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -85,7 +81,7 @@ impl KeyLifecycle {
         self.store.add_sharing(row).await.map_err(from_store)?;
 
         if matches!(learned, Learned::Activated(_)) {
-            log::warn!(key = %key.row.name, sharing = %sharing, "the shares of a key have been replaced");
+            tracing::warn!(key = %key.row.name, sharing = %sharing, "the shares of a key have been replaced");
             let key = Arc::new(key);
             self.keys.insert(Arc::clone(&key));
             self.distribute_sharing(&key);

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::{from_store, unknown},
-    log,
     store::KeyOrderRow,
 };
 use quorate_policy::{
@@ -166,8 +165,7 @@ impl KeyLifecycle {
 
         let row = KeyOrderRow { request_id: *id.as_bytes(), status: status.clone() };
         self.store.put_key_order(row).await.map_err(from_store)?;
-        log::warn!(
-            target: "coordinator::engine::key_lifecycle::operations",
+        tracing::warn!(
             order = hex::encode(id),
             kind = subject.word(),
             state = status.state,

@@ -21,7 +21,6 @@ use std::{collections::BTreeSet, sync::Arc};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use quorate_coordinator_store::{
     ids::TransferId,
-    log,
     store::{Record, RequestId, StoreError},
     transfer_machine::{
         ClosingOutcome,
@@ -121,7 +120,7 @@ impl Requests {
     /// Returns false if the announcement must be repeated.
     async fn try_announcing(self: &Arc<Self>, id: RequestId) -> bool {
         self.announce_transfer(id).await.unwrap_or_else(|error| {
-            log::warn!(request = %id, %error, "failed to store an announcement; will retry");
+            tracing::warn!(request = %id, %error, "failed to store an announcement; will retry");
             false
         })
     }
@@ -244,7 +243,7 @@ impl Requests {
         id: TransferId,
         tally: &AnnouncementTally,
     ) -> Result<(), StoreError> {
-        log::warn!(request = %id, causes = ?tally.refusals.causes, "the nodes refuse a transfer; stopping it");
+        tracing::warn!(request = %id, causes = ?tally.refusals.causes, "the nodes refuse a transfer; stopping it");
         self.transfers.stop_refused(id, clock::now_ms()).await?;
 
         // If another request has its idempotency key, that one may have paid. The store must know,

@@ -20,7 +20,6 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     ids::TransferId,
-    log,
     store::{Record, StoreError},
     transfer_machine::{
         CLOSING_GRACE_MS, ClosingOutcome, TransferRecord, closing_run::ClosingRun, is_being_closed,
@@ -111,7 +110,7 @@ impl Requests {
             checked_ms = now_ms;
 
             let has_stored_any = self.close_due(started_ms).await.unwrap_or_else(|error| {
-                log::debug!(%error, "failed to read the transfers to close; will retry");
+                tracing::debug!(%error, "failed to read the transfers to close; will retry");
                 false
             });
             if !has_stored_any {
@@ -159,7 +158,7 @@ impl Requests {
     /// Makes one try, and returns whether its result was stored.
     async fn try_closing(&self, id: TransferId) -> bool {
         let stored = self.close_transfer(id).await.inspect_err(|error| {
-            log::warn!(request = %id, %error, "failed to close a transfer; will retry");
+            tracing::warn!(request = %id, %error, "failed to close a transfer; will retry");
         });
         self.feed.notify();
         stored.is_ok()
@@ -300,14 +299,14 @@ impl Requests {
             Ok(bytes) if self.is_commitment(id, node, &bytes) => {
                 run.commitments.insert(node, bytes);
             }
-            Ok(_) => log::warn!(request = %id, node, "dropped an invalid closing commitment"),
+            Ok(_) => tracing::warn!(request = %id, node, "dropped an invalid closing commitment"),
             Err(CallError::Refused(_, cause))
                 if !matches!(cause, Cause::Unspecified | Cause::KeysUnknown) =>
             {
                 run.refusals.causes.insert(node, cause);
             }
             Err(error) => {
-                log::info!(request = %id, node, %error, "no closing commitment from this node");
+                tracing::info!(request = %id, node, %error, "no closing commitment from this node");
             }
         }
     }

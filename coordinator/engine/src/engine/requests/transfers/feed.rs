@@ -6,7 +6,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use quorate_coordinator_store::{
-    log,
     store::{
         RequestId, StoreError,
         transfers::{Change, OpenCount, QueueHead},
@@ -96,7 +95,7 @@ impl Requests {
             match self.apply_changes(since, is_tick).await {
                 Ok(counter) => since = counter,
                 Err(error) => {
-                    log::debug!(%error, "failed to read changed transfers; will retry");
+                    tracing::debug!(%error, "failed to read changed transfers; will retry");
                 }
             }
         }
@@ -116,7 +115,7 @@ impl Requests {
         if is_tick {
             self.feed.watchers.lock().retain(|_, watcher| !watcher.is_closed());
             if let Err(error) = self.count_open(list.as_of).await {
-                log::debug!(%error, "failed to count the open transfers; will retry");
+                tracing::debug!(%error, "failed to count the open transfers; will retry");
             }
         }
         Ok(list.as_of)

@@ -32,7 +32,6 @@ use parking_lot::Mutex;
 use quorate_coordinator_store::{
     failure::from_store,
     ids::{IdempotencyKey, TransferId},
-    log,
     store::{Record, RequestId, StoreError},
     transfer_machine::{TransferRecord, node_refusals::majority_of},
 };
@@ -58,8 +57,6 @@ use crate::{
 mod catch_up;
 mod copies;
 pub(super) mod histories;
-
-const LOG_TARGET: &str = "coordinator::engine::requests::transfers::recall";
 
 /// The time after the first node's connection for which the others may be about to connect.
 const CONNECT_TIME: Duration = Duration::from_secs(20);
@@ -323,7 +320,7 @@ impl Requests {
             .adopt_transfer(row, amount, repetition, evaluator, clock::now_ms())
             .await?;
         if decided.changed {
-            log::warn!(target: LOG_TARGET, request = %id, "relearnt a transfer from the nodes");
+            tracing::warn!(request = %id, "relearnt a transfer from the nodes");
             self.schedule(&self.update_or_admit(decided.record));
             self.announce_again(id);
         }
@@ -372,7 +369,7 @@ impl Requests {
             if let Err(failure) = self.observe(&observation).await {
                 let request = transfer.request.id;
                 let reason = failure.message;
-                log::info!(target: LOG_TARGET, %request, reason, "dropped a relearnt observation");
+                tracing::info!(%request, reason, "dropped a relearnt observation");
             }
         }
     }

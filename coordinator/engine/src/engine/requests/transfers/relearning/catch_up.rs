@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_coordinator_store::{failure::from_store, ids::IdempotencyKey, log, store::StoreError};
+use quorate_coordinator_store::{failure::from_store, ids::IdempotencyKey, store::StoreError};
 use quorate_policy::{
     document::Document,
     intent::{Intent, SignedIntent},
@@ -29,8 +29,6 @@ use quorate_proto::{
 
 use super::{AnswerCount, RelearningOutcome, still_relearning};
 use crate::{clock, engine::requests::Requests, links::Link, tasks::join_all};
-
-const LOG_TARGET: &str = "coordinator::engine::requests::transfers::recall::catch_up";
 
 /// Timeout for a node to send one page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -136,7 +134,7 @@ impl Requests {
         while self.links.get(node).is_some_and(|current| Arc::ptr_eq(&current, &link)) {
             if let Err(failure) = Box::pin(self.read_index(&link, &mut is_complete)).await {
                 let reason = failure.message;
-                log::debug!(target: LOG_TARGET, node, reason, "failed to read a node's transfers; will retry");
+                tracing::debug!(node, reason, "failed to read a node's transfers; will retry");
             }
 
             let is_urgent = !self.has_read_index(node) && !self.has_caught_up();
@@ -161,7 +159,7 @@ impl Requests {
             *is_complete &= page.is_complete;
 
             if !page.has_more && !self.has_read_index(node) {
-                log::info!(target: LOG_TARGET, node, "caught up with a node's transfers");
+                tracing::info!(node, "caught up with a node's transfers");
                 self.note_progress(node, IndexProgress::Read { is_complete: *is_complete });
             }
             if !page.has_more || started.elapsed() > PASS_TIME {
