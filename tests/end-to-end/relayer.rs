@@ -446,3 +446,19 @@ async fn every_transfer_is_paid_once_or_says_why_not() {
     fixture.an_expired_transfer_is_cancelled().await;
     assert!(!fixture.log().contains(API_KEY), "{}", fixture.log());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pending_transfer_is_cancelled_under_a_limit_that_it_exceeds() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let transfer = fixture.withdrawal("0.9 ETH");
+    let id = fixture.send_unmined(&transfer).await;
+
+    let ChainCluster { cluster, client, initiator, .. } = &fixture.chain;
+    install_second_policy(cluster, |text| text.edit("\"100 ETH\"", "\"0.00001 ETH\"")).await;
+    client.cancel_transfer(id, INITIATOR, initiator).await.expect_err("it can still be paid");
+    fixture.until_cancellation_is_pending().await;
+    fixture.mine(true).await;
+
+    fixture.until(id, |status| status.cancellation_hash.is_some()).await;
+    assert_eq!(fixture.rpc("eth_getBalance", json!([transfer.recipient, "latest"])).await, "0x0");
+}

@@ -101,6 +101,8 @@ impl Nodes {
 pub(crate) struct QuotaPlanner<'a> {
     case: &'a Case<'a>,
     nodes: &'a Nodes,
+    /// Whether the request is a relayer's attempt.
+    is_attempt: bool,
     /// Cache of the reservations read so far.
     reservations: RefCell<BTreeMap<LimitCounter, Rc<Booked>>>,
     /// The transfers that count against budgets too, and the request's own id among them.
@@ -116,6 +118,7 @@ impl<'a> QuotaPlanner<'a> {
         Self {
             case,
             nodes,
+            is_attempt: false,
             reservations: RefCell::new(BTreeMap::new()),
             queue: None,
             is_held: &|_| false,
@@ -126,6 +129,10 @@ impl<'a> QuotaPlanner<'a> {
     /// Counts the other transfers of a queue against the budgets.
     pub(crate) fn with_queue(self, queue: Option<(&'a BudgetQueue, RequestId)>) -> Self {
         Self { queue, ..self }
+    }
+
+    pub(crate) fn for_attempt(self, is_attempt: bool) -> Self {
+        Self { is_attempt, ..self }
     }
 
     pub(crate) fn with_hold(self, is_held: &'a dyn Fn(&LimitCounter) -> bool) -> Self {
@@ -140,27 +147,36 @@ impl<'a> QuotaPlanner<'a> {
     fn counter_state<'b>(
         &'b self,
         meter: &'b LimitCounter,
-        version: Option<[u8; 32]>,
+        conflict_keys: &[ConflictKey],
     ) -> CounterState<'b> {
+        let start = window_start(self.case.now_ms, meter.window());
+        let booked = |version| self.case.books.booked(meter, version, start);
+        let version = self.version(conflict_keys);
         let mut known = self.reservations.borrow_mut();
-        let reservations = known.entry(meter.clone()).or_insert_with(|| {
-            let start = window_start(self.case.now_ms, meter.window());
-            Rc::new(self.case.books.booked(meter, version, start))
-        });
+        let reservations = known.entry(meter.clone()).or_insert_with(|| Rc::new(booked(version)));
         CounterState {
             queued: self.queue.map(|(queue, own)| queue.total(meter, Some(own))),
             meter,
             nodes: self.nodes,
             case: self.case,
             reservations: Rc::clone(reservations),
+            with_cancelled: self.cancelled_version(conflict_keys).map(|_| booked(None)),
             version,
         }
     }
 
     /// Returns the version of a request with these conflict keys.
     fn version(&self, conflict_keys: &[ConflictKey]) -> Option<[u8; 32]> {
-        let ledger = self.case.ledger;
-        conflict::version(conflict_keys, |name| ledger.held_version(name, self.case.now_ms))
+        let held = |name: &[u8; 32]| self.case.ledger.held_version(name, self.case.now_ms);
+        self.cancelled_version(conflict_keys).or_else(|| conflict::version(conflict_keys, held))
+    }
+
+    /// Returns the version of the attempts that the request cancels, even if they have expired.
+    fn cancelled_version(&self, conflict_keys: &[ConflictKey]) -> Option<[u8; 32]> {
+        if !self.is_attempt {
+            return None;
+        }
+        conflict::cancelled_version(conflict_keys, |name| self.case.ledger.held_version(name, 0))
     }
 
     /// Returns the use of a counter in a window that starts at `since_ms`, for a request with these
@@ -171,7 +187,7 @@ impl<'a> QuotaPlanner<'a> {
         conflict_keys: &[ConflictKey],
         since_ms: u64,
     ) -> Usage {
-        self.counter_state(meter, self.version(conflict_keys)).usage(self.nodes, since_ms)
+        self.counter_state(meter, conflict_keys).usage(self.nodes, since_ms)
     }
 
     /// Returns the time from which a request that exceeds a limit fits it, if nothing else is spent.
@@ -197,7 +213,7 @@ impl<'a> QuotaPlanner<'a> {
         let mut plan = Plan { version, ..Plan::default() };
 
         for LimitDemand { meter, asked, limit, .. } in approved.metered() {
-            let state = self.counter_state(meter, version);
+            let state = self.counter_state(meter, approved.conflicts());
             let usage = state.usage(self.nodes, state.start_ms());
             let parts = usage.divide(*asked, *limit)?;
             plan.is_tight |= usage.is_tight(*asked, *limit);
@@ -264,7 +280,7 @@ impl LedgerView for QuotaPlanner<'_> {
         if demand.meter.is_budget() {
             self.charges.borrow_mut().insert(demand.meter.clone(), demand.asked);
         }
-        let state = self.counter_state(&demand.meter, self.version(conflict_keys));
+        let state = self.counter_state(&demand.meter, conflict_keys);
         let outcome = refusal::weigh(&state, demand, format);
         if outcome == LimitOutcome::Fits && (self.is_held)(&demand.meter) {
             let message =

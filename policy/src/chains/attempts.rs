@@ -94,15 +94,7 @@ pub(super) fn require<const N: usize>(requirements: [(bool, &str); N]) -> Result
     unmet.map_or(Ok(()), |(_, message)| Err(message.to_owned()))
 }
 
-/// The start of the `txid` of a synthetic conflict key: an outpoint that evaluation adds for the
-/// ledger of requests, and that no chain knows. No real transaction id starts this way.
-pub(crate) const SYNTHETIC: &str = "transfer:";
-
 /// Returns the digests of the conflict keys that the chain itself enforces.
 pub(crate) fn chain_conflict_keys(transaction: &Transaction) -> impl Iterator<Item = [u8; 32]> {
-    let is_synthetic = |key: &&ConflictKey| match key {
-        ConflictKey::Outpoint { txid, .. } => txid.starts_with(SYNTHETIC),
-        ConflictKey::DurableNonce { .. } | ConflictKey::Nonce { .. } => false,
-    };
-    transaction.conflicts.iter().filter(move |key| !is_synthetic(key)).map(ConflictKey::digest)
+    transaction.conflicts.iter().filter(|key| !key.is_synthetic()).map(ConflictKey::digest)
 }

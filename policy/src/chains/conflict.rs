@@ -19,6 +19,9 @@ use crate::base::digest::{Hasher, Tag};
 /// for clock skew.
 pub const MARGIN_MS: u64 = 60_000;
 
+/// The start of the `txid` of a synthetic key. No real transaction id starts this way.
+const SYNTHETIC: &str = "transfer:";
+
 /// An on-chain resource that can be consumed once.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConflictKey {
@@ -52,6 +55,17 @@ pub enum ConflictKey {
 }
 
 impl ConflictKey {
+    /// Returns a *synthetic* key: an id in the form of a coin that exists on no chain. Only ledgers
+    /// know it, and only a relayer's attempt that pays transfers has any.
+    #[must_use]
+    pub fn synthetic(chain: Chain, id: &[u8; 32]) -> Self {
+        Self::Outpoint { chain, txid: format!("{SYNTHETIC}{}", hex::encode(id)), vout: 0 }
+    }
+
+    pub(crate) fn is_synthetic(&self) -> bool {
+        matches!(self, Self::Outpoint { txid, .. } if txid.starts_with(SYNTHETIC))
+    }
+
     /// Returns the digest that identifies the key in a ledger.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
@@ -111,6 +125,27 @@ pub fn version(
     let others = digests.iter().filter_map(held);
     let joined = others.into_iter().find(|version| digests.contains(version));
     joined.or_else(|| digests.first().copied())
+}
+
+/// Returns the group of the attempts that a relayer's attempt with these keys cancels, if it pays
+/// nobody and there are any. `held` maps a key's digest to its last group, even an expired one.
+///
+/// Attempts hold the synthetic form of the one key that all of their group consume. Another of
+/// their coins would not do, because each could be spent by a cancellation of its own.
+#[must_use]
+pub fn cancelled_version(
+    uses: &[ConflictKey],
+    held: impl Fn(&[u8; 32]) -> Option<[u8; 32]>,
+) -> Option<[u8; 32]> {
+    if uses.iter().any(ConflictKey::is_synthetic) {
+        return None;
+    }
+    uses.iter().find_map(|key| match key {
+        ConflictKey::Nonce { chain, .. } | ConflictKey::Outpoint { chain, .. } => {
+            held(&ConflictKey::synthetic(*chain, &key.digest()).digest())
+        }
+        ConflictKey::DurableNonce { .. } => None,
+    })
 }
 
 /// Returns the digests of the keys that make two transactions mutually exclusive: all except

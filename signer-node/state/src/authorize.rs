@@ -221,6 +221,7 @@ impl<S> State<S> {
             now,
             higher_threshold,
             role,
+            is_attempt: PayloadKind::of(&signed.intent().raw_tx) == Some(PayloadKind::Attempt),
             shown_key_of: if knows_key { None } else { Some(signed.intent()) },
             earlier,
             has_signed,

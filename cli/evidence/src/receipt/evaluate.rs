@@ -12,7 +12,8 @@ use quorate_policy::{
         explanation::{explain_as, explain_with},
     },
     ledger::{EarlierRequest, LedgerView, ScopeKey},
-    limit_counter::LimitCounter,
+    limit_counter::{LimitCounter, LimitDemand, LimitOutcome},
+    payload::Attempt,
     statement::SignedStatement,
     time::Period,
 };
@@ -23,8 +24,13 @@ use super::{VerifyError, attestation::Attestation, statements::ApprovalContext};
 pub(super) const MAX_EVALUATIONS: usize = 256;
 
 /// A ledger without other payments. Earlier spending cannot be verified here, so the nodes are
-/// trusted for it. It holds only the request that this one replaces, if any.
-struct IsolatedLedger(Option<EarlierRequest>);
+/// trusted for it.
+struct IsolatedLedger {
+    /// The request that this one replaces.
+    replaced: Option<EarlierRequest>,
+    /// Whether the request is a relayer's cancellation.
+    is_cancellation: bool,
+}
 
 impl LedgerView for IsolatedLedger {
     fn sum(&self, _: &ScopeKey, _: u64) -> Amount {
@@ -48,7 +54,12 @@ impl LedgerView for IsolatedLedger {
     }
 
     fn earlier(&self, _: &[ConflictKey], _: u64) -> Option<EarlierRequest> {
-        self.0.clone()
+        self.replaced.clone()
+    }
+
+    /// A cancellation may exceed a limit by taking the place of an attempt that only nodes know.
+    fn weigh(&self, _: &LimitDemand, _: &[ConflictKey]) -> Option<LimitOutcome> {
+        self.is_cancellation.then_some(LimitOutcome::Fits)
     }
 
     /// Only the nodes know whether they had signed the payment that a fee bump repeats.
@@ -84,14 +95,17 @@ pub(super) fn evaluate_policy(
         delayed.extend(statements.iter().filter_map(time_key_of));
     }
 
+    let attempt = Attempt::decode(&context.request.signed.intent().raw_tx);
+    let is_cancellation = attempt.is_ok_and(|attempt| attempt.claims.is_empty());
     let mut fewest_reasons: Option<Vec<Reason>> = None;
     for (now_ms, delay_ms) in combinations.take(MAX_EVALUATIONS) {
         let first_seen_ms = now_ms.saturating_sub(delay_ms);
-        let ledger = IsolatedLedger(context.replaced.as_ref().map(|request| EarlierRequest {
+        let replaced = context.replaced.as_ref().map(|request| EarlierRequest {
             signed: request.signed.clone(),
             approvals: Vec::new(),
             first_seen_ms,
-        }));
+        });
+        let ledger = IsolatedLedger { replaced, is_cancellation };
         let facts = Facts {
             now_ms,
             first_seen_ms: Some(first_seen_ms),

@@ -19,6 +19,9 @@ pub struct Usage {
     divisor: Divisor,
     /// The reservations of each holder that is reachable and has quota in the window.
     reserved: BTreeMap<u16, QuotaShare>,
+    /// For a cancellation, the reservations of the attempts that it cancels, with their total under
+    /// [`EVERYBODY`]. It can always take their place, even under a limit that was lowered since.
+    cancelled: BTreeMap<u16, QuotaShare>,
     /// The total of the payments.
     spent: QuotaShare,
     /// The total that the holders' own reports imply, which a restored coordinator may not know.
@@ -42,7 +45,8 @@ impl Usage {
         if self.spent == QuotaShare::ENDLESS {
             return Amount::ZERO;
         }
-        let unspent = QuotaShare::of(limit, 1).saturating_sub(self.spent).floor();
+        let unspent = QuotaShare::of(limit, 1).saturating_sub(self.spent);
+        let unspent = unspent.max(self.cancelled(EVERYBODY)).floor();
         let with_quota = self.divisor.largest_payment(&self.remaining(limit));
         with_quota.min(unspent).saturating_sub(self.queued)
     }
@@ -97,7 +101,12 @@ impl Usage {
 
     fn remaining(&self, limit: Amount) -> BTreeMap<u16, QuotaShare> {
         let quota = self.divisor.quota(limit);
-        self.reserved.iter().map(|(node, used)| (*node, quota.saturating_sub(*used))).collect()
+        let left = |node: u16, used| quota.saturating_sub(used).max(self.cancelled(node));
+        self.reserved.iter().map(|(node, used)| (*node, left(*node, *used))).collect()
+    }
+
+    fn cancelled(&self, node: u16) -> QuotaShare {
+        self.cancelled.get(&node).copied().unwrap_or(QuotaShare::ZERO)
     }
 }
 
@@ -107,6 +116,8 @@ pub(super) struct CounterState<'a> {
     pub(super) nodes: &'a Nodes,
     pub(super) case: &'a Case<'a>,
     pub(super) reservations: Rc<Booked>,
+    /// For a cancellation of attempts, the reservations including theirs.
+    pub(super) with_cancelled: Option<Booked>,
     /// The version of the request. Other requests of that version do not count against it.
     pub(super) version: Option<[u8; 32]>,
     /// The budget charges of other ready transfers, which have no reservations yet. `None` if
@@ -164,9 +175,19 @@ impl CounterState<'_> {
             divisor,
             reported: least.times(divisor.holders),
             reserved: reserving.map(|node| (node, reserved_by(node))).collect(),
+            cancelled: self.cancelled(since_ms),
             spent: spent.saturating_sub(uncounted),
             queued: self.queued.unwrap_or(Amount::ZERO),
         }
+    }
+
+    /// Returns the reservations of the attempts that the request cancels.
+    fn cancelled(&self, since_ms: u64) -> BTreeMap<u16, QuotaShare> {
+        let Some(all) = &self.with_cancelled else { return BTreeMap::new() };
+        let of = |node| {
+            all.since(node, since_ms).saturating_sub(self.reservations.since(node, since_ms))
+        };
+        all.steps.keys().map(|node| (*node, of(*node))).collect()
     }
 
     /// Returns the total of the payments that this coordinator knows.

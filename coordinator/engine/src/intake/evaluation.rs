@@ -16,6 +16,7 @@ use quorate_policy::{
     governance::{Installed, REACTION_TIME_MS},
     intent::SignedIntent,
     limit_counter::LimitCounter,
+    payload::PayloadKind,
     statement::SignedStatement,
     time::Period,
     transfers::rounds::acknowledgement_quorum,
@@ -92,6 +93,7 @@ pub(crate) fn judge(
             let mut charges = Charges::new();
             let mut judgement = missing_nodes::judge(kind, stage, &nodes, |nodes| {
                 let planner = QuotaPlanner::new(case, nodes).with_queue(queue).with_hold(&is_held);
+                let planner = planner.for_attempt(kind == Some(PayloadKind::Attempt));
                 let judgement = evaluation.run(case, nodes, &planner);
                 charges = planner.into_charges();
                 judgement

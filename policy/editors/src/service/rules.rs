@@ -3,7 +3,7 @@
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Kind, implementation},
-    document::{Document, Limit, Rule, Scope, Wallet, units::Units},
+    document::{Document, Limit, Rule, Wallet, units::Units},
     id::MachineId,
 };
 
@@ -96,12 +96,12 @@ impl<'d> FeeBudget<'d> {
         daily_count: Option<u32>,
     ) -> Result<Self, EditError> {
         let widest = grants::rules_of(document, wallet)
-            .filter(|rule| !grants::is_for_top_ups(document, rule) && !fee_limits(rule).is_empty())
+            .filter(|rule| !grants::is_for_top_ups(document, rule) && rule.fee_bound().is_some())
             .max_by_key(|rule| {
                 let is_for_payments = !grants::is_for_sweeps(document, rule, wallet);
-                (is_for_payments, fee_limits(rule).iter().filter_map(|limit| limit.max).min())
+                (is_for_payments, rule.fee_bound())
             });
-        let amounts = widest.map(fee_limits).unwrap_or_default();
+        let amounts = widest.map(Rule::fee_limits).unwrap_or_default();
 
         // A count would deny every Bitcoin batch that contains a sweep.
         let daily_count = if is_bitcoin(wallet) { None } else { daily_count };
@@ -162,14 +162,4 @@ impl<'d> FeeBudget<'d> {
         NewTable::allow_rule(format_args!("{prefix}-{}{suffix}", self.machine), &matches)
             .with("limits", array(limits))
     }
-}
-
-/// Returns the rule's rolling limits on amounts that include fees, without their counts.
-fn fee_limits(rule: &Rule) -> Vec<Limit> {
-    let counting_fees = rule.limits.iter().filter(|limit| {
-        matches!(limit.scope, Scope::Wallet | Scope::Asset)
-            && limit.asset == Some(Asset::Native)
-            && limit.max.is_some()
-    });
-    counting_fees.map(|limit| Limit { count: None, ..limit.clone() }).collect()
 }

@@ -15,7 +15,6 @@ use super::decode_with_remarks;
 use crate::base::amount::{Amount, decimal};
 use crate::base::digest::{self, Tag};
 use crate::base::time::format_utc;
-use crate::chains::attempts::SYNTHETIC;
 use crate::chains::conflict::ConflictKey;
 use crate::chains::context::SummaryVersion;
 use crate::chains::family::{Decoded, WalletRef};
@@ -201,7 +200,7 @@ fn key_checks(chain: Chain, key: &RoundKey, is_ending: bool) -> Option<Vec<Strin
 }
 
 /// Decodes the transaction and puts a key for its set of rounds first among its conflict keys.
-/// Ledgers then count the attempts of those rounds as versions of each other and of nothing else.
+/// Ledgers then count the attempts of those rounds as versions of each other.
 fn decode_attempt(wallet: &WalletRef<'_>, attempt: &Attempt) -> Result<Decoded, DecodeError> {
     let chain = wallet.chain;
     if message::is_message(chain.family(), &attempt.transaction) {
@@ -216,16 +215,11 @@ fn decode_attempt(wallet: &WalletRef<'_>, attempt: &Attempt) -> Result<Decoded, 
             hook.add_own_payments(chain, &attempt.transaction, claims, &mut transaction);
         }
 
-        // A synthetic conflict key is an id in the form of a coin that exists on no chain.
-        let synthetic = |id: &[u8; 32]| {
-            let txid = format!("{SYNTHETIC}{}", hex::encode(id));
-            ConflictKey::Outpoint { chain, txid, vout: 0 }
-        };
-        // This keeps two transfers from sharing one transaction on a chain without nonces.
-        if transaction.conflicts.is_empty() {
-            let claimed = attempt.claims.iter().map(|claim| synthetic(&claim.conflict_key));
-            transaction.conflicts.extend(claimed);
-        }
+        // Every attempt of these rounds consumes this key, so their cancellation finds them by it.
+        // On a chain without nonces, it also keeps two transfers from sharing one transaction.
+        let synthetic = |id: &[u8; 32]| ConflictKey::synthetic(chain, id);
+        let common = attempt.claims.iter().map(|claim| &claim.conflict_key).min();
+        transaction.conflicts.extend(common.map(synthetic));
 
         let mut rounds: Vec<_> =
             attempt.claims.iter().map(crate::chains::payload::Claim::round_id).collect();

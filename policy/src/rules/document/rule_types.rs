@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::address_list::ListId;
 use super::hours::Hours;
 use super::target::RuleTarget;
-use super::{Allowed, Effect, Limit, Requirement};
+use super::{Allowed, Effect, Limit, Requirement, Scope};
 use crate::base::amount::Amount;
 use crate::base::id::{GroupId, PrincipalId, RuleId, WalletId};
 use crate::base::time::Period;
@@ -91,6 +91,23 @@ impl Rule {
             hours: None,
             is_strict: false,
         }
+    }
+
+    /// Returns the rolling limits on amounts that include fees, without their counts.
+    #[must_use]
+    pub fn fee_limits(&self) -> Vec<Limit> {
+        let counting_fees = self.limits.iter().filter(|limit| {
+            matches!(limit.scope, Scope::Wallet | Scope::Asset)
+                && limit.asset == Some(Asset::Native)
+                && limit.max.is_some()
+        });
+        counting_fees.map(|limit| Limit { count: None, ..limit.clone() }).collect()
+    }
+
+    /// Returns the lowest of the [limits that include fees](Self::fee_limits), if it has any.
+    #[must_use]
+    pub fn fee_bound(&self) -> Option<Amount> {
+        self.fee_limits().iter().filter_map(|limit| limit.max).min()
     }
 
     /// Iterates over the requirements, each with the alternative that also meets it.

@@ -126,3 +126,16 @@ fn approvals_lift_no_other_check() {
         party.assert_denied(&party.cancel(&cancellation(3), "alice"), code, words);
     }
 }
+
+#[test]
+fn the_fee_of_a_relayers_cancellation_must_fit_the_highest_rolling_limit() {
+    let cancel = |party: &Party, nonce| {
+        party.attempt(cancellation(nonce).encoded_for_signing(), 0, Vec::new())
+    };
+    let higher = DAILY.edit("'pay'", "'more'").edit("0.0001 ETH", "0.0002 ETH");
+    let mut party = Party::new(&policy(&format!("{DAILY}{higher}")), keys());
+    for nonce in 0..2 {
+        party.reserve(&cancel(&party, nonce));
+    }
+    party.assert_denied(&cancel(&party, 2), Code::Limit, "1d limit of wallet hot");
+}

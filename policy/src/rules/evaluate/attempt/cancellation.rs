@@ -3,12 +3,13 @@
 //! An *attempt* is a relayer's request to sign one transaction. A *conflict key* is something that
 //! only one transaction can use, such as a nonce, so using it up cancels a stuck payment. A
 //! *marker* is a Solana account whose creation keeps a transfer from being paid twice. Such an
-//! attempt still costs a fee, so the policy limits their number.
+//! attempt still costs a fee, so their number is limited, and the fee must fit the wallet's limits.
 
 use crate::base::amount::Amount;
 use crate::chains::intent::SignedIntent;
 use crate::chains::types::Asset;
 use crate::rules::document::relayer::CancellationLimit;
+use crate::rules::document::{Document, Rule, Wallet};
 use crate::rules::evaluate::conditions::{Candidate, Evaluation};
 use crate::rules::evaluate::gate::GateOutcome;
 use crate::rules::evaluate::reason::{Code, Reason};
@@ -32,7 +33,11 @@ pub(super) fn decide<'a>(
     evaluation.find_rules(&request).check_denies(&request, &mut denials);
     blocked::check(evaluation.document, &request, &mut denials);
 
+    let fee_rule = highest_fee_limits(evaluation.document, request.wallet);
     let mut matched = Matched::default();
+    if let Some(rule) = &fee_rule {
+        matched.add(rule, &request);
+    }
     let mut demands = evaluation.check_limits(&mut matched, &request, &mut denials);
     match relayer(evaluation, &request).map(|relayer| (&relayer.id, relayer.cancellations)) {
         Ok((_, Some(limit))) => demands.push(count(evaluation, limit, &mut request, &mut denials)),
@@ -54,9 +59,21 @@ pub(super) fn decide<'a>(
         return Decision::Needs(conditions.into_needs());
     }
 
-    let rules = matched.allows().map(|rule| rule.id.clone()).collect();
+    // The rule whose limits bound the fee does not allow the cancellation, so it is not named.
+    let restrictions = matched.allows().filter(|rule| Some(*rule) != fee_rule.as_ref());
+    let rules = restrictions.map(|rule| rule.id.clone()).collect();
     let pass = Pass::new(signed, request, rules, conditions.approvers, conditions.needs.expires_ms);
     Decision::Pass(Box::new(Pass { demands, ..pass }))
+}
+
+/// Returns a rule with only the rolling limits on the coin of the wallet's rule that may spend the
+/// most. Limits count the spending under every rule, so payments would use up a lower one.
+fn highest_fee_limits(document: &Document, wallet: &Wallet) -> Option<Rule> {
+    let covers_wallet =
+        |rule: &&Rule| rule.matches.wallets.as_ref().is_none_or(|all| all.contains(&wallet.id));
+    let widest =
+        document.rules().iter().filter(covers_wallet).max_by_key(|rule| rule.fee_bound())?;
+    Some(Rule { limits: widest.fee_limits(), ..Rule::requiring(widest.id.clone(), Vec::new()) })
 }
 
 /// Checks the limit and adds the debit by which ledgers count the cancellation: nothing, to an

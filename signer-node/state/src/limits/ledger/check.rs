@@ -20,7 +20,6 @@ use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::Intent;
 use quorate_policy::ledger::{EarlierRequest, LedgerView, ScopeKey, unlocks, window_start};
 use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, LimitOutcome};
-use quorate_policy::payload::PayloadKind;
 use quorate_policy::quota_holders::QuotaHolderHistory;
 use quorate_policy::quota_share::{MAX_DIVISOR, QuotaShare};
 use quorate_policy::time::format_utc;
@@ -60,6 +59,8 @@ pub(crate) struct LimitCheck<'a> {
     /// The higher of the key's and the cluster's thresholds.
     pub(crate) higher_threshold: u16,
     pub(crate) role: LimitRole<'a>,
+    /// Whether the request is a relayer's attempt.
+    pub(crate) is_attempt: bool,
     /// The request, if this node has no record of its key and relies on one that it is shown.
     pub(crate) shown_key_of: Option<&'a Intent>,
     /// An earlier version of the request, as presented in the call.
@@ -102,19 +103,26 @@ impl LimitCheck<'_> {
         let held_version =
             |conflict_key: &[u8; 32]| self.held_version(conflict_key, self.now.wall_ms);
         let version = conflict::version(conflict_keys, held_version);
-        let of_sender =
-            conflict::account_nonce(conflict_keys).and_then(|it| self.sender_version(&it));
-        of_sender.or(version).unwrap_or(*self.intent.as_bytes())
+        // An attempt that pays transfers starts with a key from them, which no shown key affects.
+        let nonce = conflict_keys.get(..1).and_then(conflict::account_nonce);
+        let of_sender = nonce.and_then(|it| self.sender_version(&it));
+        let cancelled = self.cancelled_version(conflict_keys);
+        of_sender.or(cancelled).or(version).unwrap_or(*self.intent.as_bytes())
+    }
+
+    /// Returns the version id of the attempts that the request cancels. With a false key, it could
+    /// seem to cancel those of another sender.
+    fn cancelled_version(&self, conflict_keys: &[ConflictKey]) -> Option<[u8; 32]> {
+        if !self.is_attempt || self.shown_key_of.is_some() {
+            return None;
+        }
+        conflict::cancelled_version(conflict_keys, |key| self.held_version(key, 0))
     }
 
     /// Returns the version id for an account nonce that comes from a shown key. A false key can give
     /// two senders one address, and so one nonce, but the intent names the true sender.
     fn sender_version(&self, nonce: &[u8; 32]) -> Option<[u8; 32]> {
         let intent = self.shown_key_of?;
-        // An attempt's version comes from its transfers, which no key affects.
-        if PayloadKind::of(&intent.raw_tx).is_some() {
-            return None;
-        }
         let hash = Sha256::new_with_prefix(b"quorate/sender-nonce/v1").chain_update(nonce);
         Some(hash.chain_update(intent.key_id).chain_update(&intent.wallet).finalize().into())
     }
@@ -284,7 +292,7 @@ impl LimitCheck<'_> {
         &self,
         demand: &LimitDemand,
         quota_share: QuotaShare,
-        version: &[u8; 32],
+        conflict_keys: &[ConflictKey],
         start: WitnessedTime,
     ) -> Result<(), QuotaShare> {
         // Before this node was a quota holder, others had its quota and may have spent it. Before a
@@ -295,8 +303,13 @@ impl LimitCheck<'_> {
         }
 
         let reservations = &self.ledger.reservations;
+        let version = &self.version(conflict_keys);
         let (used, other_versions) =
             reservations.used_beside(&demand.meter, self.intent.as_bytes(), version, start.as_ms());
+        // A cancellation within its attempt's share adds nothing, so even a lowered limit lets it pass.
+        if quota_share <= other_versions && self.cancelled_version(conflict_keys).is_some() {
+            return Ok(());
+        }
         let used = used.saturating_add(self.ledger.archive.used(&demand.meter, start));
 
         let limit = self.divisor(start).quota(demand.limit);
@@ -382,11 +395,10 @@ impl LedgerView for LimitCheck<'_> {
             return Some(LimitOutcome::Fits);
         }
 
-        let version = self.version(conflict_keys);
         let start = window_start(self.now.wall_ms, window);
         let fits = |since_ms| {
             let since = self.now.to_witnessed(WallTime::from_ms(since_ms));
-            self.fits(demand, quota_share, &version, since)
+            self.fits(demand, quota_share, conflict_keys, since)
         };
         let Err(left) = fits(start) else {
             return Some(LimitOutcome::Fits);

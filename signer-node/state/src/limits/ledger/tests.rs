@@ -9,6 +9,7 @@ use quorate_clock::Now;
 use quorate_core::id::{KeyId, NodeId};
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
+use quorate_policy::conflict::ConflictKey;
 use quorate_policy::id::WalletId;
 use quorate_policy::ledger::{Debit, LedgerView, ScopeKey};
 use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, LimitOutcome};
@@ -120,6 +121,7 @@ fn limit_check<'a>(
         now,
         higher_threshold: 2,
         role: LimitRole::Signer { signers: &SIGNERS, proofs: &NO_PROOFS },
+        is_attempt: false,
         shown_key_of: None,
         earlier: None,
         has_signed: false,
@@ -443,4 +445,31 @@ fn a_budget_share_is_stored_and_counts_after_a_restart_and_under_another_window(
         assert_eq!(other.weigh(&budget(15, days), &[]), Some(LimitOutcome::Fits));
         assert_ne!(other.weigh(&budget(16, days), &[]), Some(LimitOutcome::Fits));
     }
+}
+
+#[test]
+fn a_cancellation_of_a_reserved_attempt_needs_quota_only_for_its_excess() {
+    let chain = Chain::Ethereum(1);
+    let coin = |vout| ConflictKey::Outpoint { chain, txid: "ab".repeat(32), vout };
+    let common = ConflictKey::synthetic(chain, &coin(0).digest());
+    let attempt = Reservation {
+        conflicts: [coin(0), coin(1), common].iter().map(ConflictKey::digest).collect(),
+        ..signed(1, 1, START_MS, 40)
+    };
+    let mut ledger = Ledger::default();
+    ledger.record(&LedgerRow::Reserved(attempt));
+    ledger.record(&LedgerRow::Reserved(signed(2, 2, START_MS, 20)));
+
+    // This node has reserved 20 for the attempt, which has expired, and 10 for another payment.
+    let holders = three();
+    let later = START_MS + DAY_MS / 2;
+    let fits = |is_attempt, uses: &[ConflictKey], fee, limit| {
+        let check =
+            LimitCheck { is_attempt, ..limit_check(&ledger, &holders, 3, now(later, later)) };
+        check.weigh(&demand(fee, limit), uses) == Some(LimitOutcome::Fits)
+    };
+    assert!(fits(true, &[coin(0)], 30, 90) && fits(true, &[coin(0)], 30, 3));
+    assert!(!fits(true, &[coin(0)], 33, 90) && fits(true, &[coin(0)], 33, 96));
+    // Neither another coin of the attempt nor a raw request ends all its versions.
+    assert!(!fits(true, &[coin(1)], 3, 90) && !fits(false, &[coin(0)], 3, 90));
 }
