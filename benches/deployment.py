@@ -174,10 +174,11 @@ class Deployment(TrialCluster):
         self.edit("policy.toml", r"\Z", BUDGET)
 
     def make_strict(self) -> None:
-        """Gives transfers the acknowledgements of a real cluster. Before schema 4, each rule chose them."""
-        if "\nschema = 4\n" in (self.folder / "policy.toml").read_text():
+        """Gives transfers the acknowledgements of a real cluster, which the drafts of earlier builds lack."""
+        draft = (self.folder / "policy.toml").read_text()
+        if 'acknowledgements = "majority"' in draft:
             self.edit("policy.toml", 'acknowledgements = "majority"', 'acknowledgements = "strict"')
-        else:
+        elif re.search(r"(?m)^schema = [123]$", draft):
             self.edit("policy.toml", r"(?m)^schema = \d$", "schema = 3")
             self.edit("policy.toml", r'(?m)^match = \{ wallet = \[?"relayed".* kind = .*$', r'\g<0>\nacknowledgements = "strict"')
 

@@ -20,12 +20,6 @@ pub const LOOSEN_DELAY: &str = "24h";
 /// Transaction kind for nonce, stake and token accounts that only the wallet controls.
 const OWN_ACCOUNT: &str = "own_account";
 
-/// The lines of `[ledger]` with which a trial of three nodes keeps paying while one is down.
-const TRIAL_ACKNOWLEDGEMENTS: &str = r#"# With "majority", a trial pays transfers while a node is down, but the relayer, the coordinator
-# and one node together can pay one twice. Use "strict", the default, for real funds.
-acknowledgements = "majority"
-"#;
-
 /// An approver in a sample policy.
 #[derive(Clone, Debug)]
 pub struct SamplePerson {
@@ -155,19 +149,19 @@ impl Sample {
     #[must_use]
     pub fn render(&self) -> String {
         let machines = [(INITIATOR.to_owned(), self.initiator)];
-        let mut text = self.settings() + TRIAL_ACKNOWLEDGEMENTS + &self.entries(&machines);
+        let mut text = self.render_with_machines(&machines);
         if self.wallets.is_empty() {
             text.push_str(TEMPLATE);
         }
         text
     }
 
-    /// Renders a founded cluster's policy, with these machines by id and public key.
+    /// Renders the policy with these machines by id and public key.
     pub(crate) fn render_with_machines(&self, machines: &[(String, [u8; 32])]) -> String {
         self.settings() + &self.entries(machines)
     }
 
-    /// Renders the start of the policy, which ends inside the `[ledger]` table.
+    /// Renders the start of the policy.
     fn settings(&self) -> String {
         let Self { cluster, loosen_delay, unfreeze_delay, quota_holders, .. } = self;
         let not_before = time::format_utc(self.not_before_ms);
@@ -401,6 +395,12 @@ mod tests {
         });
         let text = sample(vec![wallet]).render();
         Document::parse(text.as_bytes()).expect("a document with a wallet");
+    }
+
+    #[test]
+    fn a_trial_has_strict_acknowledgements() {
+        let document = Document::parse(sample(vec![]).render().as_bytes()).expect("a document");
+        assert!(document.has_strict_transfers());
     }
 
     #[test]

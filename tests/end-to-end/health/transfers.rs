@@ -2,7 +2,7 @@
 
 use quorate_client::{RequestId, TransferState};
 use quorate_demo::{demo::chain::ChainCluster, local::anvil::find_anvil};
-use quorate_testkit::{edit::EditText as _, skip};
+use quorate_testkit::skip;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::{Duration, sleep};
@@ -13,7 +13,6 @@ use crate::{
     world::{QUORATE, poll, shrink_pools, stopped_cluster},
 };
 
-/// Starts a cluster with the strict default instead of the choice of a trial.
 async fn start() -> Option<(ChainCluster, Checks, TempDir)> {
     let Some(anvil) = find_anvil() else {
         skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
@@ -22,8 +21,7 @@ async fn start() -> Option<(ChainCluster, Checks, TempDir)> {
     let (cluster, dir) = stopped_cluster();
     shrink_pools(&cluster);
     let checks = Checks::enable(&cluster);
-    let strict = |policy: String| policy.edit("= \"majority\"", "= \"strict\"");
-    let chain = ChainCluster::start_with(QUORATE.as_ref(), &anvil, cluster, strict).await;
+    let chain = ChainCluster::start_with(QUORATE.as_ref(), &anvil, cluster, |policy| policy).await;
     Some((chain.expect("a cluster"), checks, dir))
 }
 
