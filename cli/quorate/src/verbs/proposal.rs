@@ -121,7 +121,7 @@ async fn confirm_and_sign(
     }
 
     for review in reviews {
-        review.show(context);
+        review.show(context)?;
     }
     signer.confirm(context).await?;
 

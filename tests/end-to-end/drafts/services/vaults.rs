@@ -127,3 +127,20 @@ async fn a_confirmed_wallet_can_be_a_vault_and_a_deposit_address_cannot() {
     assert_eq!(removed["comparison"]["change"], "tightening");
     assert!(vaults().is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_vault_that_cannot_be_compared_is_not_signed() {
+    let (mut cluster, _dir) = start_cluster().await;
+    let root = cluster.layout().root().to_owned();
+    run_ok(&root, "key create eth --scheme ecdsa");
+    until_confirmed(&cluster, "eth", 3).await;
+    let change = |line: &str| run_ok(&root, &format!("{line} --draft policy.toml"));
+    change(&add_wallet("shop", 1, "ethereum:31337", "ETH").replace(KEY_ID, "eth"));
+    change(&format!("wallet vault add {VAULT} --wallet shop"));
+
+    cluster.crash_coordinator().expect("it runs");
+    let signer = "--person alice --credential key --signing-key people/alice.key";
+    let refused = run_json(&root, &format!("policy sign policy.toml {signer}"));
+    assert_output(&refused, 6, "cannot check that no vault is a deposit address of wallet shop");
+    assert!(!root.join("policy.alice.statement").exists());
+}

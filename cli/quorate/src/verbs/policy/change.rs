@@ -134,7 +134,7 @@ impl Change {
     async fn save(&self, context: &Context, edited: &Draft, path: &Path) -> Result<Reply, Fail> {
         let old = self.draft.document();
         let new = edited.document();
-        let mut warnings = vaults::check(context, Some(old), new).await?;
+        let mut warnings = vaults::check(context, Some(old), new).await?.warnings;
         warnings.extend(warnings::of(context, Some(old), new).await);
         disk::replace(path, edited.text().as_bytes())?;
 

@@ -61,6 +61,8 @@ pub(in crate::verbs) struct Review {
     /// `None` if the coordinator was not asked.
     cancels: Option<Vec<String>>,
     pub(super) warnings: Vec<String>,
+    /// A check that failed, and without which the change must not be signed.
+    obstacle: Option<String>,
 }
 
 /// The state of the cluster against which proposals are reviewed.
@@ -168,6 +170,7 @@ impl Review {
             loosens: false,
             cancels: Some(Vec::new()),
             warnings: Vec::new(),
+            obstacle: None,
         }
     }
 
@@ -213,7 +216,9 @@ impl Review {
             None if document.prev_hash().is_none() => Some(Vec::new()),
             None => None,
         };
-        review.warnings = vaults::check(context, previous, document).await?;
+        let doubts = vaults::check(context, previous, document).await?;
+        review.warnings = doubts.warnings;
+        review.obstacle = doubts.obstacle;
         review.warnings.extend(warnings::of(context, previous, document).await);
         Ok(review)
     }
@@ -320,8 +325,14 @@ impl Review {
         Some(self.lines.iter().take(others).cloned().chain(summary).collect())
     }
 
-    /// Shows the change to somebody who is about to sign it.
-    pub(in crate::verbs) fn show(&self, context: &Context) {
+    /// Shows the change to somebody who is about to sign it, or refuses it.
+    pub(in crate::verbs) fn show(&self, context: &Context) -> Result<(), Fail> {
+        if let Some(obstacle) = &self.obstacle {
+            return Err(Fail::new(Exit::Unavailable, obstacle).hint(
+                "nothing was signed; start the coordinator and the nodes, and sign again. If they are running, suspect the coordinator",
+            ));
+        }
+
         context.output.must_see(&format!("You are about to sign {}", self.title));
         let mut footer = self.footer();
         if let Some(summary) = self.summarised() {
@@ -331,6 +342,7 @@ impl Review {
             context.output.must_read(&self.lines);
         }
         context.output.must_see(&footer.join("\n"));
+        Ok(())
     }
 
     /// Formats the whole change for a reply.

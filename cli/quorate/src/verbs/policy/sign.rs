@@ -93,7 +93,7 @@ async fn review(context: &Context, args: &PolicySignArgs) -> Result<(Review, &'s
 
 pub(in crate::verbs) async fn run(context: &Context, args: &PolicySignArgs) -> Result<Reply, Fail> {
     let (review, install_command) = review(context, args).await?;
-    review.show(context);
+    review.show(context)?;
 
     // With --ssh-signature, the signing has already happened.
     context.announce_signer();

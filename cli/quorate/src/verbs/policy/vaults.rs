@@ -42,19 +42,27 @@ pub(super) async fn main_address(context: &Context, wallet: &Wallet) -> Result<S
     Ok(key_of(context, wallet).await?.address(&wallet.chain.to_string(), &path)?)
 }
 
-/// Refuses a version in which a vault is a deposit address. Returns a warning for each new vault
-/// that is no wallet of the policy, and for each comparison that could not be made.
+/// The doubts that remain about a version's vaults.
+#[derive(Default)]
+pub(super) struct Doubts {
+    /// One for each new vault that is no wallet of the policy, and for each failed comparison.
+    pub(super) warnings: Vec<String>,
+    /// A failed comparison that the coordinator may have caused, so that nobody may sign.
+    pub(super) obstacle: Option<String>,
+}
+
+/// Refuses a version in which a vault is a deposit address.
 pub(super) async fn check(
     context: &Context,
     old: Option<&Document>,
     new: &Document,
-) -> Result<Vec<String>, Fail> {
-    let mut warnings = Vec::new();
+) -> Result<Doubts, Fail> {
+    let mut doubts = Doubts::default();
     let with_vaults = new.wallets().values().filter(|wallet| !wallet.vaults.is_empty());
     for chain in BTreeSet::from_iter(with_vaults.map(|wallet| wallet.chain)) {
-        warnings.extend(check_chain(context, old, new, chain).await?);
+        check_chain(context, old, new, chain, &mut doubts).await?;
     }
-    Ok(warnings)
+    Ok(doubts)
 }
 
 async fn check_chain(
@@ -62,7 +70,8 @@ async fn check_chain(
     old: Option<&Document>,
     new: &Document,
     chain: Chain,
-) -> Result<Vec<String>, Fail> {
+    doubts: &mut Doubts,
+) -> Result<(), Fail> {
     let known = old.map(|old| vaults_on(old, chain)).unwrap_or_default();
     let mut vaults = vaults_on(new, chain);
     let has_new_range = |wallet: &Wallet| {
@@ -75,7 +84,7 @@ async fn check_chain(
         wallet.children.is_some() && !is_kept
     };
     if vaults.is_subset(&known) && !wallets_on(new, chain).any(has_new_range) {
-        return Ok(Vec::new());
+        return Ok(());
     }
 
     // The policy itself keeps a wallet's main address out of every range.
@@ -87,7 +96,7 @@ async fn check_chain(
         }
     }
     let added = BTreeSet::from_iter(vaults.difference(&known).cloned());
-    let mut warnings = Vec::from_iter(added.iter().map(|vault| {
+    doubts.warnings.extend(added.iter().map(|vault| {
         format!("the nodes confirm no wallet of this policy with the new vault {vault}; compare it with your own record, because no limit bounds payments to it")
     }));
 
@@ -96,13 +105,20 @@ async fn check_chain(
         match find_deposit_address(context, wallet, compared).await {
             Ok(None) => {}
             Ok(Some((index, vault))) => return Err(is_deposit_address(&vault, &wallet.id, index)),
-            Err(fail) => warnings.push(format!(
-                "cannot check that no vault is a deposit address of wallet {}: {}",
-                wallet.id, fail.message
-            )),
+            Err(fail) => {
+                let problem = format!(
+                    "cannot check that no vault is a deposit address of wallet {}: {}",
+                    wallet.id, fail.message
+                );
+                // A signer without a certificate works offline, whatever the coordinator does.
+                if context.options("operator").tls.cert.exists() {
+                    doubts.obstacle = Some(problem.clone());
+                }
+                doubts.warnings.push(problem);
+            }
         }
     }
-    Ok(warnings)
+    Ok(())
 }
 
 fn wallets_on(document: &Document, chain: Chain) -> impl Iterator<Item = &Wallet> {
