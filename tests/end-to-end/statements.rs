@@ -9,7 +9,7 @@ use std::{
 };
 
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_client::{Order, Signer};
+use quorate_client::{Order, Signer, books::BooksError};
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_demo::local::free_address;
 use quorate_founding::sample;
@@ -404,11 +404,12 @@ fn pages_and_rows_continue_at_a_cursor(books: &BookedCluster) {
     assert!(printed.status.success() && printed.stderr.is_empty(), "{printed:?}");
     let lines = serde_json::Deserializer::from_slice(&printed.stdout).into_iter();
     let lines: Value = lines.collect::<Result<Vec<Value>, _>>().expect("JSON lines").into();
-    // A script that stops after the first line must get the second again.
-    let counts = each(&lines, "cursor").into_iter().map(|cursor| {
-        each(&books.json(&format!("books rows --kind sweep --after={cursor}"))["rows"], "id").len()
-    });
-    assert_eq!(Vec::from_iter(counts), [2, 0]);
+    let sweeps = books.json("books rows --kind sweep --after=");
+    assert_eq!(each(&lines, "id").len(), 2);
+    assert_eq!(lines, sweeps["rows"], "a line has no cursor");
+
+    let cursor = sweeps["cursor"].as_str().expect("a cursor");
+    assert_eq!(books.json(&format!("books rows --after={cursor}"))["rows"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -428,7 +429,6 @@ async fn rows_stop_at_an_own_payment_until_it_is_accepted() {
         let key = hex::encode(watcher_key().verifying_key());
         for (flags, code, lines) in [
             ("--accept-own-payments", 0, 2),
-            ("--after=", 3, 1),
             ("", if is_new_book { 0 } else { 3 }, if is_new_book { 2 } else { 1 }),
         ] {
             let output = books.run(format!("books rows --watcher-key {key} {flags}").trim_end());
@@ -443,6 +443,31 @@ async fn rows_stop_at_an_own_payment_until_it_is_accepted() {
         );
         assert_eq!(books.json(&format!("{FEBRUARY} --watcher-key {key}"))["closing_balance"], "7");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unverified_own_payment_is_found_as_the_deposit_that_it_can_become() {
+    let mut books = BookedCluster::start().await;
+    let unverified = books.row("hot/7", RowKind::Internal, "02-02T00:00:00", "4");
+    let mut deposit = unverified.clone();
+    deposit.kind = RowKind::Deposit;
+    deposit.marks.push("internal".to_owned());
+
+    // An earlier own payment does not stop the search.
+    let mut verified = books.row("hot/8", RowKind::Deposit, "02-01T00:00:00", "3");
+    verified.marks.push("internal".to_owned());
+    let sweep = books.row("hot", RowKind::Sweep, "02-03T00:00:00", "3");
+    books.append(vec![verified], now_ms()).await;
+    books.append(vec![unverified, sweep.clone()], now_ms()).await;
+
+    let client = &books.world.client;
+    let keys = [watcher_key().verifying_key().to_bytes()];
+    assert_eq!(client.find_own_payment(&keys, &deposit.id).await, Ok(deposit.clone()));
+    assert_eq!(client.find_own_payment(&keys, &sweep.id).await, Err(BooksError::UnknownPayment));
+
+    let other_keys = [SigningKey::from_bytes(&[1; 32]).verifying_key().to_bytes()];
+    let forged = client.find_own_payment(&other_keys, &deposit.id).await;
+    assert_eq!(forged, Err(BooksError::BadSignature));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -468,13 +493,14 @@ fn bad_input_is_refused(books: &BookedCluster) {
         (format!("{FEBRUARY} --prices two.toml"), 3, "no heading"),
         ("books statement --wallet cold --asset native".into(), 3, "not in the policy"),
         ("books statement --wallet hot --asset DOGE".into(), 3, "asset is unknown"),
-        ("books rows --after 7".into(), 3, "cursor"),
+        ("books rows --after=".into(), 2, "--after requires --json"),
     ] {
         let output = books.run(&line);
         let told = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(code) && told.contains(text), "{line}: {output:?}");
     }
     assert!(!books.path("forged.csv").exists());
+    assert_eq!(books.run("--json books rows --after 7").status.code(), Some(3));
     for (target, status, text) in [
         (format!("/v1/books?after={}", "0".repeat(64)), "404", "\"code\":\"unknown\""),
         ("/v1/books?limit=1001".into(), "400", "\"field\":\"limit\""),

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from conftest import Reply, Servers
-from quorate_client import Client, FixError, LocalKey, QuorateError, RetryError, RowBatch, StopError, SyncClient
+from quorate_client import Client, FixError, LocalKey, QuorateError, RetryError, Row, RowBatch, StopError, SyncClient
 
 VECTORS = json.loads((Path(__file__).parents[3] / "tests/vectors/client/books.json").read_bytes())
 WHO = {"cluster_id": VECTORS["cluster_id"], "initiator": "svc", "key": LocalKey("0" * 64)}
@@ -55,6 +55,23 @@ def test_the_reader_passes_the_vectors(servers: Servers, monkeypatch: pytest.Mon
     assert refusal == ERRORS[case["error"]]
     assert asked == [call["after"] for call in case["calls"]]
     assert batches == case["batches"]
+
+
+@pytest.mark.parametrize("case", VECTORS["own_payments"]["cases"], ids=lambda case: case["name"])
+def test_an_own_payment_is_found_as_in_the_vectors(
+    servers: Servers, monkeypatch: pytest.MonkeyPatch, case: dict[str, Any]
+) -> None:
+    book = VECTORS["own_payments"]
+    pages = [VECTORS["pages"][name] for name in book["pages"]]
+    reply: Reply = (200, {}, json.dumps({"pages": pages, "has_more": False}).encode())
+    monkeypatch.setattr("quorate_client._books.reader.now_ms", lambda: book["now_ms"])
+    with SyncClient(servers.start(lambda _: reply), **WHO) as client:
+        if case["row"]:
+            assert client.find_own_payment(book["watcher_keys"], case["row_id"]) == Row(**case["row"])
+        else:
+            with pytest.raises(FixError) as refusal:
+                client.find_own_payment(book["watcher_keys"], case["row_id"])
+            assert refusal.value.code == "unknown"
 
 
 @pytest.mark.anyio

@@ -30,7 +30,10 @@ mod verifier;
 use std::time::Duration;
 
 pub use quorate_proto::books::{ChainProgress, Row, RowKind, SignedAmount};
-use quorate_proto::v1::{PagesQuery, SignedPages};
+use quorate_proto::{
+    books::OWN_PAYMENT_MARK,
+    v1::{PagesQuery, SignedPages},
+};
 
 pub use self::error::BooksError;
 use self::verifier::PageVerifier;
@@ -83,6 +86,38 @@ impl Client {
         let verifier = PageVerifier::new(self.cluster_id(), watcher_keys, cursor)?;
         Ok(BooksReader { client: self.clone(), verifier, max_age: DEFAULT_MAX_AGE })
     }
+
+    /// Returns the `internal` row of an own payment that the watcher could not verify, as the
+    /// deposit that it would have been. It reads the books from their first row.
+    ///
+    /// Call it only for a payment that you made, and credit the row like any other, once per
+    /// [`Row::id`]. If its page is lost, the payment can return as a deposit with the same id.
+    ///
+    /// # Errors
+    /// [`BooksError::UnknownPayment`], or an error of the reader.
+    pub async fn find_own_payment(
+        &self,
+        watcher_keys: &[[u8; 32]],
+        row_id: &str,
+    ) -> Result<Row, BooksError> {
+        let mut reader = self.read_books(watcher_keys, None)?.accept_own_payments();
+        while let Some(batch) = reader.next_batch().await? {
+            if let Some(row) = own_payment_in(batch.rows, row_id) {
+                return Ok(row);
+            }
+        }
+        Err(BooksError::UnknownPayment)
+    }
+}
+
+/// Returns the row with this id as the deposit of an own payment, if it can be one.
+fn own_payment_in(rows: Vec<Row>, row_id: &str) -> Option<Row> {
+    let mut row = rows.into_iter().find(|row| row.id == row_id)?;
+    if row.kind == RowKind::Internal {
+        row.kind = RowKind::Deposit;
+        row.marks.push(OWN_PAYMENT_MARK.to_owned());
+    }
+    (row.is_creditable() && row.is_own_payment()).then_some(row)
 }
 
 impl BooksReader {

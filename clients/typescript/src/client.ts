@@ -1,7 +1,8 @@
 // The client, which submits, awaits, lists and cancels requests.
 
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
-import { type BooksOptions, type RowBatch, readBooks } from "./books/reader.js";
+import type { Row } from "./books/page.js";
+import { type BooksOptions, ownPaymentIn, type RowBatch, readBooks } from "./books/reader.js";
 import { deadlineOf, isConflict, isNotFound, MAX_POLL_MS, paginate, remainingMs, submission, submit } from "./calls.js";
 import { identifier, matches, requestId } from "./codec.js";
 import {
@@ -163,6 +164,15 @@ export class Client {
    */
   readBooks(options: BooksOptions): AsyncGenerator<RowBatch> {
     return readBooks(this.#http, this.#options.clusterId, options);
+  }
+
+  /**
+   * Returns the `internal` row of an unverified own payment, as the deposit that it would have been. Call it only for a
+   * payment that you made, and credit the row like any other, once per `id`. If its page is lost, the payment can
+   * return as a deposit with the same id. The call reads the books from their first row.
+   */
+  findOwnPayment(watcherKeys: readonly string[], rowId: string): Promise<Row> {
+    return ownPaymentIn(this.readBooks({ watcherKeys, acceptOwnPayments: true }), rowId);
   }
 
   /** Cancels a request. Only its initiator may do so, and only before a node may have signed. */

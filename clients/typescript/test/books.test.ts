@@ -36,6 +36,12 @@ const vectors = JSON.parse(readFileSync(file, "utf8")) as {
   cluster_id: string;
   pages: Record<string, object>;
   cases: Case[];
+  own_payments: {
+    watcher_keys: string[];
+    now_ms: number;
+    pages: string[];
+    cases: { name: string; row_id: string; row: { amount: string } | null }[];
+  };
 };
 const who = {
   url: "http://localhost",
@@ -70,6 +76,18 @@ for (const { name, watcher_keys: watcherKeys, cursor, calls, error, ...vector } 
       rows: batch.rows.map(({ id, amount, creditable }) => ({ id, amount: `${amount}`, creditable })),
     }));
     assert.deepEqual(plain, vector.batches);
+  });
+}
+
+for (const { name, row_id: rowId, row } of vectors.own_payments.cases) {
+  test(`own payment: ${name}`, async (t) => {
+    const book = vectors.own_payments;
+    t.mock.method(Date, "now", () => book.now_ms);
+    const pages = book.pages.map((page) => vectors.pages[page]);
+    const client = new Client({ ...who, fetch: async () => Response.json({ pages, has_more: false }) });
+    const found = client.findOwnPayment(book.watcher_keys, rowId);
+    if (row) assert.deepEqual(await found, { ...row, amount: BigInt(row.amount), creditable: true });
+    else await assert.rejects(found, { name: "FixError", code: "unknown" });
   });
 }
 

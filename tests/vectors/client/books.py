@@ -268,4 +268,23 @@ CASES = [
     *(case(f"a cursor that {fault}", text, [], [], "bad_cursor") for fault, text in BAD_CURSORS.items()),
 ]
 
-print(json.dumps({"cluster_id": "c-01", "pages": USED, "cases": CASES}, indent=1))
+# A book with a verified own payment, and after it an unverified one.
+UNVERIFIED = page("3, unverified", OWN_PAYMENT, row(15, "internal", -5), row(16, "internal", 5), *NOT_CREDITABLE)
+OWN_PAYMENTS = {
+    "watcher_keys": [bytes(WATCHER.verify_key).hex()],
+    "now_ms": START_MS + 60_000,
+    "pages": call(None, [A[0], OWN_WITHDRAWAL, OWN_PAYMENT, UNVERIFIED])["pages"],
+    "cases": [
+        {"name": name, "row_id": f"{number:064x}", "row": found}
+        for name, number, found in [
+            ("an internal gain", 16, row(16, "deposit", 5, marks=["internal"])),
+            ("a payment that is a deposit already", 13, CREDITABLE[3]),
+            ("an internal loss", 15, None),
+            ("a deposit from outside", 1, None),
+            ("held funds", 6, None),
+            ("no row", 99, None),
+        ]
+    ],
+}
+
+print(json.dumps({"cluster_id": "c-01", "pages": USED, "cases": CASES, "own_payments": OWN_PAYMENTS}, indent=1))

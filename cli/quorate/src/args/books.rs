@@ -25,7 +25,7 @@ pub(crate) enum BooksCommand {
     Statement(Box<BooksStatementArgs>),
     /// Print verified rows as JSON lines, in the order of the books
     #[command(
-        after_help = "Examples:\n  quorate books rows --kind deposit\n  quorate books rows --wallet deposits --after 1.5f0c… --accept-own-payments\nEach line has a `cursor`. Store it once you have processed the line, and continue with --after.\nTo credit deposits, use --json and store its rows and cursor together. A row can come again, so credit once per `id`."
+        after_help = "Examples:\n  quorate books rows --kind deposit\n  quorate books rows --wallet deposits --after 1.5f0c… --accept-own-payments --json\nTo credit deposits, use --json, store its rows and cursor together, and continue with --after. A row can come again, so credit once per `id`."
     )]
     Rows(BooksRowsArgs),
 }
@@ -126,7 +126,7 @@ pub(crate) struct BooksStatementArgs {
 /// `quorate books rows`.
 #[derive(Debug, Args)]
 pub(crate) struct BooksRowsArgs {
-    /// Continue at the `cursor` of an earlier line
+    /// Continue at the `cursor` of an earlier result; requires --json
     #[arg(long, value_name = "CURSOR")]
     pub(crate) after: Option<String>,
     /// Only rows of this wallet, or with ID/7 of its deposit address 7

@@ -11,7 +11,8 @@ from typing import Literal, Self, TypedDict, Unpack
 from pydantic import BaseModel
 
 from . import schema
-from ._books.reader import DEFAULT_MAX_AGE, RowBatch, read_books
+from ._books.page import Row
+from ._books.reader import DEFAULT_MAX_AGE, RowBatch, own_payment_in, read_books
 from ._calls import MAX_POLL, deadline_of, notify, paginate, remaining, submission, submit
 from ._codec import matches, now_ms, request_id
 from ._errors import NOT_PROOF, FixError, RetryError, asking, decoding, malformed, outcome_unknown
@@ -208,6 +209,14 @@ class Client:
         return read_books(
             self._http, cluster_id, watcher_keys, cursor, max_age=max_age, accept_own_payments=accept_own_payments
         )
+
+    async def find_own_payment(self, watcher_keys: Sequence[str], row_id: str) -> Row:
+        """Returns the `internal` row of an unverified own payment, as the deposit that it would have been.
+
+        Call it only for a payment that you made, and credit the row like any other, once per `id`. If its page is
+        lost, the payment can return as a deposit with the same id. The call reads the books from their first row.
+        """
+        return await own_payment_in(self.read_books(watcher_keys, accept_own_payments=True), row_id)
 
     async def cancel(self, request: str) -> Status:
         """Cancels a request. Only its initiator may do so, and only before a node may have signed."""

@@ -91,6 +91,7 @@ class SyncClient(_Wrapper[Client]):
     requests = _iterating(Client.requests)
     budgets = _blocking(Client.budgets)
     read_books = _iterating(Client.read_books)
+    find_own_payment = _blocking(Client.find_own_payment)
     cancel = _blocking(Client.cancel)
     decide = _blocking(Client.decide)
     call_unverified = _blocking(Client.call_unverified)

@@ -85,6 +85,11 @@ pub enum BooksError {
         /// Whether such payments have been deposits since the book's first page.
         has_all_own_payments: bool,
     },
+    /// No row with the given id is the gain of an own payment.
+    #[error(
+        "the books have no own payment with this id; pass the id of an `internal` row with a positive amount"
+    )]
+    UnknownPayment,
     /// The call to the coordinator failed.
     #[error(transparent)]
     Call(#[from] Error),
@@ -108,6 +113,7 @@ impl From<BooksError> for Error {
             BooksError::OtherBook { .. } | BooksError::OwnPayment { .. } => {
                 Fix::Conflict { message }.into()
             }
+            BooksError::UnknownPayment => Fix::Unknown { message }.into(),
             BooksError::Stale { .. }
             | BooksError::FuturePage { .. }
             | BooksError::MissingPage { .. } => Retry::Unavailable { message }.into(),

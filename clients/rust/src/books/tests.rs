@@ -54,10 +54,29 @@ fn read(
     verifier.check_age(case["now_ms"].as_u64().unwrap(), max_age)
 }
 
+fn vectors() -> Value {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/client/books.json");
+    serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
+}
+
+#[test]
+fn an_own_payment_is_found_as_in_the_vectors() {
+    let file = vectors();
+    let mut rows = Vec::new();
+    for name in list(&file["own_payments"]["pages"]) {
+        let text = file["pages"][name.as_str().unwrap()]["page"].as_str().unwrap();
+        rows.extend(BooksPage::decode(text.as_bytes()).unwrap().rows);
+    }
+
+    for case in list(&file["own_payments"]["cases"]) {
+        let found = own_payment_in(rows.clone(), case["row_id"].as_str().unwrap());
+        assert_eq!(json!(found), case["row"], "{}", case["name"]);
+    }
+}
+
 #[test]
 fn the_reader_passes_the_vectors() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/client/books.json");
-    let file: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+    let file = vectors();
     for case in list(&file["cases"]) {
         let (mut calls, mut batches) = (Vec::new(), Vec::new());
         let error = read(&file["pages"], case, &mut calls, &mut batches).err();
@@ -73,7 +92,7 @@ fn the_reader_passes_the_vectors() {
             BooksError::FuturePage { .. } => "future_page",
             BooksError::MissingPage { .. } => "missing_page",
             BooksError::OwnPayment { .. } => "own_payment",
-            BooksError::Call(error) => panic!("{error}"),
+            BooksError::UnknownPayment | BooksError::Call(_) => panic!("{error}"),
         });
         let name = &case["name"];
         assert_eq!(error, case["error"].as_str(), "{name}");

@@ -83,7 +83,20 @@ export function decodePage(bytes: Uint8Array): Page {
 
 /** Returns whether a page has a deposit from a watched address. */
 export function creditsOwnPayment({ rows }: Page): boolean {
-  return rows.some((row) => row.creditable && row.marks.includes("internal"));
+  return rows.some(isOwnDeposit);
+}
+
+/** Returns a row as the deposit of an own payment, if it can be one. */
+export function asOwnPayment(row: Row): Row | undefined {
+  const payment =
+    row.kind === "internal"
+      ? readRow({ ...row, amount: `${row.amount}`, kind: "deposit", marks: [...row.marks, "internal"] })
+      : row;
+  return isOwnDeposit(payment) ? payment : undefined;
+}
+
+function isOwnDeposit(row: Row): boolean {
+  return row.creditable && row.marks.includes("internal");
 }
 
 function readRow(row: EncodedRow): Row {

@@ -8,11 +8,12 @@ import { get, type Http } from "../http.js";
 import type { components } from "../schema.js";
 import { checkEd25519 } from "../signatures.js";
 import { advance, type BooksCursor, formatCursor, type PagePosition, parseCursor } from "./cursor.js";
-import { type ChainProgress, creditsOwnPayment, decodePage, type Page, type Row } from "./page.js";
+import { asOwnPayment, type ChainProgress, creditsOwnPayment, decodePage, type Page, type Row } from "./page.js";
 
 /** A watcher issues a page at least every minute. */
 const DEFAULT_MAX_AGE_MS = 300_000;
 const CHECK_KEYS = "check the watcher keys, then investigate the coordinator";
+const PASS_INTERNAL_ROW = "pass the id of an `internal` row with a positive amount";
 const WAIT_FOR_PAGE =
   "wait until the watcher has resent it; if it is lost, follow docs/guides/books.md before you reset the cursor";
 const STOP_CREDITING =
@@ -100,6 +101,16 @@ export async function* readBooks(http: Http, clusterId: string, options: BooksOp
     if (!answer.has_more && !refused) break;
   }
   checkAge(cursor, maxAgeMs);
+}
+
+/** Returns the row with this id as the deposit of an own payment. */
+export async function ownPaymentIn(batches: AsyncIterable<RowBatch>, rowId: string): Promise<Row> {
+  for await (const { rows } of batches) {
+    const row = rows.find(({ id }) => id === rowId);
+    const payment = row && asOwnPayment(row);
+    if (payment) return payment;
+  }
+  throw new FixError("unknown", `the books have no own payment with this id; ${PASS_INTERNAL_ROW}`);
 }
 
 function readKeys(texts: readonly string[]): Uint8Array[] {

@@ -63,7 +63,12 @@ pub(super) fn assert_books(cluster: &ArchivedCluster) {
     for (row, recorded) in rows.iter().zip(list(&books["rows"])) {
         assert_has_fields(row, recorded);
     }
-    assert_eq!(rows.last().expect("a row")["cursor"], books["cursor"]);
+
+    // The release's cursor is still accepted, so the only complaint is again the books' age.
+    let cursor = books["cursor"].as_str().expect("a cursor");
+    let line = format!("books rows --json --after {cursor} --watcher-key ../watcher.key.pub");
+    let output = cluster.command(&line).output().expect("the CLI runs");
+    assert_eq!(output.status.code(), Some(6), "{output:?}");
 }
 
 pub(super) fn assert_backups(cluster: &ArchivedCluster) {

@@ -6,15 +6,28 @@ use quorate_audit::export::printable;
 use quorate_client::books::{BooksError, Row};
 use quorate_formats::statement::ScopeError;
 use quorate_policy::wallet_selector::WalletSelector;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::source::{BooksSource, failure};
-use crate::{args::books::BooksRowsArgs, context::Context, fail::Fail, output::Reply};
+use crate::{
+    args::books::BooksRowsArgs,
+    context::Context,
+    fail::{Exit, Fail},
+    output::Reply,
+};
 
 /// With `--json`, reading stops at the first batch that brings the rows to this number.
 const JSON_ROWS: usize = 10_000;
 
 pub(super) async fn run(context: &Context, args: &BooksRowsArgs) -> Result<Reply, Fail> {
+    // A cursor must be stored together with all rows before it, which separate lines do not allow.
+    // clap cannot check this, because `--json` may come before the subcommand.
+    let is_listing = !context.output.is_json();
+    if is_listing && args.after.is_some() {
+        return Err(Fail::new(Exit::Usage, "--after requires --json")
+            .hint("add --json, and store its `rows` and `cursor` in one transaction"));
+    }
+
     let is_valid = |wallet: &str| {
         WalletSelector::parse(wallet).is_ok_and(|selector| selector.to_child.is_none())
     };
@@ -33,8 +46,6 @@ pub(super) async fn run(context: &Context, args: &BooksRowsArgs) -> Result<Reply
     if args.accept_own_payments {
         reader = reader.accept_own_payments();
     }
-    // A script that credits customers has a cursor or reads JSON.
-    let is_listing = args.after.is_none() && !context.output.is_json();
 
     let mut collected = Vec::new();
     let mut is_json_full = false;
@@ -53,15 +64,15 @@ pub(super) async fn run(context: &Context, args: &BooksRowsArgs) -> Result<Reply
             context.output.note("note: the chain of pages has forked; earlier rows come again");
         }
         batch.rows.retain(is_selected);
-        if context.output.is_json() {
-            collected.append(&mut batch.rows);
-            is_json_full = collected.len() >= JSON_ROWS;
-        } else {
-            match print(&batch.rows, &cursor, &batch.cursor) {
+        if is_listing {
+            match print(&batch.rows) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => break,
                 Err(error) => return Err(Fail::write("standard output".as_ref(), &error)),
             }
+        } else {
+            collected.append(&mut batch.rows);
+            is_json_full = collected.len() >= JSON_ROWS;
         }
         cursor = batch.cursor;
     }
@@ -69,17 +80,11 @@ pub(super) async fn run(context: &Context, args: &BooksRowsArgs) -> Result<Reply
     Ok(Reply::new("", json!({"rows": collected, "cursor": cursor, "has_more": is_json_full})))
 }
 
-/// Prints the rows of a batch. A line's cursor never skips a later line, so only the last one has
-/// the cursor after the batch.
-fn print(rows: &[Row], before: &str, after: &str) -> io::Result<()> {
+/// Prints each row as one line of JSON.
+fn print(rows: &[Row]) -> io::Result<()> {
     let mut out = io::BufWriter::new(io::stdout().lock());
-    for (number, row) in (1..).zip(rows) {
-        let mut line = serde_json::to_value(row)?;
-        if let Value::Object(fields) = &mut line {
-            fields
-                .insert("cursor".into(), if number == rows.len() { after } else { before }.into());
-        }
-        writeln!(out, "{}", printable(&line))?;
+    for row in rows {
+        writeln!(out, "{}", printable(&serde_json::to_value(row)?))?;
     }
     out.flush()
 }

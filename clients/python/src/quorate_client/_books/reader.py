@@ -17,6 +17,7 @@ from .page import ChainProgress, Page, Row, decode_page
 DEFAULT_MAX_AGE = 300
 CHECK_KEYS = "check the watcher keys, then investigate the coordinator"
 CHECK_SERVICES = "check the watcher and the coordinator, then read again"
+PASS_INTERNAL_ROW = "pass the id of an `internal` row with a positive amount"
 WAIT_FOR_PAGE = (
     "wait until the watcher has resent it; if it is lost, follow docs/guides/books.md before you reset the cursor"
 )
@@ -104,6 +105,20 @@ async def read_books(
         if not has_more:
             break
     _check_age(cursor, max_age)
+
+
+async def own_payment_in(batches: AsyncIterator[RowBatch], row_id: str) -> Row:
+    """Returns the row with this id as the deposit of an own payment."""
+    async for batch in batches:
+        for row in batch.rows:
+            if row.id != row_id:
+                continue
+            if row.kind == "internal":
+                row.kind = "deposit"
+                row.marks.append("internal")
+            if row.creditable and "internal" in row.marks:
+                return row
+    raise FixError("unknown", f"the books have no own payment with this id; {PASS_INTERNAL_ROW}")
 
 
 def _read_keys(texts: Sequence[str]) -> list[bytes]:
