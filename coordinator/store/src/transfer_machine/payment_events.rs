@@ -31,9 +31,14 @@ impl Transition {
     /// Logs that the transfer or a retry has begun to wait for approvals.
     fn log_missing_approvals(&mut self, before: TransferState) {
         let groups = self.transfer.missing_approvals();
-        // A transfer that is in a block needs no approval for another attempt.
-        if groups.is_empty() || self.transfer.state == TransferState::Included {
+        if groups.is_empty() {
             self.transfer.progress.awaiting_approval = None;
+            return;
+        }
+
+        // A transfer that is in a block needs no approval for another attempt. That does not end a
+        // logged wait, because a relayer can report an inclusion and take it back without end.
+        if self.transfer.state == TransferState::Included {
             return;
         }
 

@@ -205,6 +205,24 @@ fn a_retry_begins_a_round_but_does_not_prove_the_earlier_one_unpaid() {
 }
 
 #[test]
+fn the_wait_for_a_retry_is_logged_once_whatever_the_relayer_reports() {
+    let mut waiting = Driver::after(RETRIED);
+    let status = &mut waiting.transfer.retries.last_mut().unwrap().status;
+    let group = v1::GroupNeed { group: "treasury".to_owned(), min: 1, ..v1::GroupNeed::default() };
+    status.needs = Some(v1::Needs { groups: vec![group], ..v1::Needs::default() });
+    status.reasons = vec![v1::Reason::default()];
+    let count = |driver: &Driver| {
+        driver.log.iter().filter(|event| *event == "payment-needs-approval").count()
+    };
+
+    let included = waiting.then(&[Report("included", 2)]);
+    assert_eq!((included.transfer.state, count(&included)), (Included, 0));
+
+    let unpaid = included.then(&[Report("unpaid", 3), Report("included", 4), Report("unpaid", 5)]);
+    assert_eq!((unpaid.refusal.is_none(), count(&unpaid)), (true, 1));
+}
+
+#[test]
 fn a_cancelled_retry_reopens_its_round_unless_it_was_used_or_the_round_was_observed() {
     let retried = Driver::after(RETRIED);
     assert_eq!(retried.then(&[CancelRetry]).transfer.round(), 0);
