@@ -289,6 +289,11 @@ fn a100_typed_data_that_two_libraries_could_hash_differently_is_refused() {
     );
     for (raw, expected) in [
         (twice, "contents is there twice"),
+        (uint("uint8", json!({"$serde_json::private::Number": "7"})), "a number that is not whole"),
+        (
+            uint("uint8", json!({"#": 1, "$serde_json::private::Number": "7"})),
+            "a number that is not whole",
+        ),
         (put("/message", "amount", json!(1)), "without amount, which its type does not have"),
         (
             put("/message/from", "age", json!(1)),

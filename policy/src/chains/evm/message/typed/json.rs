@@ -11,7 +11,8 @@ use crate::chains::message::text::escaped;
 
 /// The largest number that JavaScript reads exactly.
 const MAX_EXACT: u64 = (1 << 53) - 1;
-/// The key under which `serde_json` passes numbers if its feature `arbitrary_precision` is on.
+/// The key under which `serde_json` passes a number that is no 64-bit integer, if its feature
+/// `arbitrary_precision` is on.
 const NUMBER: &str = "$serde_json::private::Number";
 
 /// A JSON value.
@@ -110,8 +111,9 @@ impl<'de> Visitor<'de> for Reader {
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Json, A::Error> {
         let mut all = BTreeMap::new();
         while let Some((name, value)) = members.next_entry::<String, Json>()? {
-            if let (NUMBER, Json::Text(digits)) = (name.as_str(), &value) {
-                return number(digits.parse().ok());
+            // This is either such a number or an object that imitates one. Both are refused.
+            if name == NUMBER {
+                return number(None);
             }
             if all.contains_key(&name) {
                 return Err(A::Error::custom(format_args!("{} is there twice", shown(&name))));
