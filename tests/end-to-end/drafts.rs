@@ -290,7 +290,7 @@ fn no_change_widens_another_rule_or_wallet() {
         "match = { wallet = 'hot', kind = 'transfer', to = 'allowlist', initiator = 'carol' }\nrequire = [{ group = 'treasury', min = 1 }]",
     );
     let notes = stricter.change(&format!("{} --like payouts", add_usdc("hot")))["notes"].clone();
-    let note = "the approvals, delay and limits of rule other apply to the coin, but not to USDC";
+    let note = "the conditions of rule other apply to the coin, but not to USDC";
     assert_eq!(notes[0], note);
 
     // Another wallet would gain the token through the shared allow-list.

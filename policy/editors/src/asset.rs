@@ -1,19 +1,21 @@
 //! Lets a wallet pay a token as it pays its coin.
 
+use std::iter;
+
 use quorate_policy::{
     chain::{Address, Asset, Chain, Kind, all_kinds, kind_class, token_at},
     document::{Destinations, Document, Effect, Rule, Wallet, units::Units},
     id::{RuleId, WalletId},
-    time::Period,
 };
 
 use crate::{
     Cause, Caution, Draft, EditError, Spending, TokenGap,
+    conditions::Conditions,
     editor::Editor,
     error::printable,
     grants::{self, includes},
     listed,
-    render::{NewTable, string, strings},
+    render::{NewTable, string},
     spending::Payments,
 };
 
@@ -83,26 +85,13 @@ impl NewToken {
         self.check_is_new(document, wallet, asset)?;
 
         let model = self.model_rule(document, wallet)?;
-        let matches = NewTable::of("wallet", &wallet.id)
-            .with_string("kind", kind)
-            .with("to", destinations(model))
-            .with_optional("initiator", initiators(model));
-        let payments = Payments {
-            prefix: rule_prefix(wallet, &self.name),
-            asset,
-            matches,
-            coin_rules: grants::rules_of(document, wallet)
-                .filter(|rule| grants::covers(rule, model, wallet, Asset::Native))
-                .collect(),
-            large_coin_rules: grants::rules_of(document, wallet)
-                .filter(|rule| rule.matches.amount_over.is_some())
-                .filter(|rule| grants::moves(rule, wallet, Asset::Native))
-                .collect(),
-        };
         let units = Units::of_chain(document, wallet.chain);
-        let rules = payments.rules(document, &units, &self.spending)?;
-
+        let mut cautions = Vec::new();
         let mut edited = named.edit(|editor| {
+            let payments = self.payments(editor, document, wallet, model, (asset, kind));
+            let rules = payments.rules(document, &units, &self.spending)?;
+            cautions = self.cautions(editor, document, wallet, model, asset);
+
             if !wallet.kinds.contains(&kind) {
                 editor.add_value(editor.entry("wallet", &wallet.id).key("kinds"), string(kind))?;
             }
@@ -115,8 +104,48 @@ impl NewToken {
         })?;
         self.spending.check_edit(&draft.document, &edited.document, &wallet.id)?;
 
-        edited.cautions.extend(self.cautions(document, wallet, model, asset));
+        edited.cautions.extend(cautions);
+        if let Some(TokenContract { decimals, .. }) = self.contract
+            && document.assets().len() > draft.document.assets().len()
+        {
+            edited.cautions.push(Caution::UncheckedDecimals { token: self.name.clone(), decimals });
+        }
         Ok(edited)
+    }
+
+    /// Copies the coin's rules. Each copy matches what `model` does, with the token for the coin: the
+    /// match of a wider rule would also allow payments outside the new limit.
+    fn payments<'d>(
+        &self,
+        editor: &Editor<'_>,
+        document: &'d Document,
+        wallet: &Wallet,
+        model: &'d Rule,
+        (asset, kind): (Asset, Kind),
+    ) -> Payments<'d> {
+        let matches = editor
+            .entry("rule", &model.id)
+            .key("match")
+            .copy_table()
+            .replacing("wallet", string(&wallet.id))
+            .replacing("kind", string(kind));
+
+        let wider = grants::rules_of(document, wallet).filter(|rule| {
+            rule.id != model.id && grants::covers(rule, model, wallet, Asset::Native)
+        });
+        let large = grants::rules_of(document, wallet).filter(|rule| {
+            rule.matches.amount_over.is_some() && grants::moves(rule, wallet, Asset::Native)
+        });
+        let copy =
+            |rule: &'d Rule| Some(Conditions::of(editor, rule)).filter(|copy| !copy.is_empty());
+
+        Payments {
+            prefix: rule_prefix(wallet, &self.name),
+            asset,
+            matches,
+            conditions: iter::once(model).chain(wider).filter_map(copy).collect(),
+            large_conditions: large.filter_map(copy).collect(),
+        }
     }
 
     /// Adds the `[[asset]]` entry, unless the policy has the same one.
@@ -252,6 +281,7 @@ impl NewToken {
     /// Says whom the token can be paid to, and which rules treat it differently from the coin.
     fn cautions(
         &self,
+        editor: &Editor<'_>,
         document: &Document,
         wallet: &Wallet,
         model: &Rule,
@@ -282,9 +312,7 @@ impl NewToken {
 
         // Rules that cover the model, and those for large payments, are copied; narrower ones are not.
         let not_copied = for_any_amount().filter(|rule| {
-            let has_conditions =
-                !rule.require.is_empty() || !rule.limits.is_empty() || rule.delay != Period::ZERO;
-            has_conditions
+            !Conditions::of(editor, rule).is_empty()
                 && !grants::is_for_top_ups(document, rule)
                 && grants::moves(rule, wallet, Asset::Native)
                 && !grants::covers(rule, model, wallet, Asset::Native)
@@ -333,21 +361,4 @@ fn matches_asset(rule: &Rule, asset: Asset) -> bool {
     let kinds = rule.matches.kinds.as_ref();
     kinds.is_none_or(|kinds| kinds.iter().any(|kind| kind.moves(&asset)))
         && includes(rule.matches.assets.as_ref(), &asset)
-}
-
-/// Copies a rule's initiators. A group stays a group, so that both rules follow its members.
-fn initiators(rule: &Rule) -> Option<String> {
-    match &rule.initiator_group {
-        Some(group) => Some(NewTable::of("group", group).to_string()),
-        None => rule.matches.initiators.as_ref().map(strings),
-    }
-}
-
-fn destinations(rule: &Rule) -> String {
-    match &rule.matches.to {
-        Destinations::List(list) => NewTable::of("list", list).to_string(),
-        Destinations::Addresses(addresses) => strings(addresses),
-        Destinations::Allowlist => string("allowlist"),
-        Destinations::Any => string("any"),
-    }
 }

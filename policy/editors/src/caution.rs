@@ -23,6 +23,13 @@ pub enum Caution {
         /// The token's symbol.
         token: String,
     },
+    /// The decimals of a new token are as the author typed them.
+    UncheckedDecimals {
+        /// The token's symbol.
+        token: String,
+        /// The number of decimals.
+        decimals: u8,
+    },
     /// The new rules pay any address.
     AnyRecipient {
         /// The wallet.
@@ -57,7 +64,7 @@ pub enum TokenGap {
     AlreadyAllowed,
     /// It looks like a sweeper's rule, and does not cover the token.
     NotSwept,
-    /// Its approvals, delay and limits apply only to the coin.
+    /// Its conditions apply only to the coin.
     NoConditions,
     /// It denies the coin, but not the token.
     NotDenied,
@@ -81,6 +88,10 @@ impl fmt::Display for Caution {
             Self::UnlistedToken { list, token } => write!(
                 f,
                 "each entry of list {list} names its assets; once this change is in force, add the token's recipients with `quorate address add ADDRESS --list {list} --asset {token}`"
+            ),
+            Self::UncheckedDecimals { token, decimals } => write!(
+                f,
+                "nothing has checked yet that {token} has {decimals} decimals, and a wrong number makes every amount and limit wrong; ask the token's issuer, and run `quorate relayer check` or `quorate watcher check` once this change is in force"
             ),
             Self::AnyRecipient { wallet, daily_limit, approve_above } => write!(
                 f,
@@ -107,10 +118,9 @@ impl TokenGap {
                 f,
                 "rule {rule} and its conditions do not cover {token}; if it is a sweeper's, run `quorate relayer add` with its fragment again, and give it a threshold for {token}"
             ),
-            Self::NoConditions => write!(
-                f,
-                "the approvals, delay and limits of rule {rule} apply to the coin, but not to {token}"
-            ),
+            Self::NoConditions => {
+                write!(f, "the conditions of rule {rule} apply to the coin, but not to {token}")
+            }
             Self::NotDenied => write!(f, "deny rule {rule} stops the coin, but not {token}"),
         }
     }

@@ -1,19 +1,23 @@
-//! The approvals, delay and expiry of a new rule: inherited from other rules, chosen, or defaults.
+//! The conditions of a new rule: copied from another rule, chosen, or defaults.
 
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::collections::BTreeMap;
 
 use quorate_policy::{
-    document::{Document, Requirement, Rule},
+    chain::Asset,
+    document::{Document, Rule},
     id::GroupId,
-    rule_keys::rule_keys,
     time::Period,
 };
 
 use crate::{
-    Cause, EditError, listed, quorums,
+    Cause, EditError,
+    editor::Editor,
+    listed, quorums,
     render::{NewTable, array, string},
 };
 
+/// The keys of a rule that name it and say what it matches. Every other key is a condition.
+const MATCHING_KEYS: [&str; 4] = ["id", "effect", "match", "transfers"];
 pub(crate) const DAY: Period = Period::from_ms(24 * 3_600_000);
 pub(crate) const DEFAULT_APPROVALS: u32 = 2;
 const DEFAULT_DELAY: Period = Period::from_ms(30 * 60_000);
@@ -51,95 +55,118 @@ pub(crate) fn requirement_table(group: &GroupId, min: u32) -> NewTable {
     NewTable::of("group", group).with("min", min)
 }
 
-/// The approvals that one group must give, and the requirement that may replace them.
-#[derive(Debug)]
-struct Approvals {
-    min: u32,
-    alternative: Option<Requirement>,
-}
-
-impl Approvals {
-    /// Makes this at least as strict as `other`. An alternative stays only if both name its group.
-    fn combine(&mut self, other: Self) {
-        self.min = self.min.max(other.min);
-        self.alternative = match (self.alternative.take(), other.alternative) {
-            (Some(own), Some(other)) if own.group == other.group => {
-                Some(Requirement { min: own.min.max(other.min), ..own })
-            }
-            _ => None,
-        };
-    }
-}
-
-/// The approvals and times of a rule.
+/// The keys by which a rule constrains the requests that it matches.
+///
+/// They are kept as TOML, so that a copy also has the conditions that this crate does not know.
 #[derive(Debug, Default)]
-pub(crate) struct Conditions {
-    require: BTreeMap<GroupId, Approvals>,
-    delay: Period,
-    expires: Option<Period>,
+pub(crate) struct Conditions<'d> {
+    /// The rule that they were copied from.
+    source: Option<&'d Rule>,
+    limits: Vec<NewTable>,
+    /// All keys but `limits`.
+    others: NewTable,
 }
 
-impl Conditions {
-    /// Combines the conditions of a document's rules: the strictest of each kind applies.
-    pub(crate) fn of(document: &Document, rules: &[&Rule]) -> Self {
-        let mut combined = Self {
-            require: BTreeMap::new(),
-            delay: rules.iter().map(|rule| rule.delay).max().unwrap_or_default(),
-            expires: rules.iter().filter_map(|rule| rule.expires).min(),
+impl<'d> Conditions<'d> {
+    /// Copies the conditions of a rule for the coin to a token, which pays its fees and rent in the
+    /// coin. Only the limits on tokens stay behind.
+    pub(crate) fn of(editor: &Editor<'_>, rule: &'d Rule) -> Self {
+        let table = editor.entry("rule", &rule.id);
+        let limits = rule
+            .limits
+            .iter()
+            .zip(table.key("limits").entries())
+            .filter(|(limit, _)| matches!(limit.asset, None | Some(Asset::Native)))
+            .map(|(_, written)| written.copy_table())
+            .collect();
+        let others = MATCHING_KEYS.into_iter().fold(table.copy_table(), NewTable::without);
+        Self { source: Some(rule), limits, others: others.without("limits") }
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.limits.is_empty() && self.others.is_empty()
+    }
+
+    /// Puts a limit before the copied ones.
+    pub(crate) fn add_limit(&mut self, limit: NewTable) {
+        self.limits.insert(0, limit);
+    }
+
+    /// Returns the rule that imposes these conditions.
+    pub(crate) fn add_to(&self, rule: NewTable) -> NewTable {
+        let limits = if self.limits.is_empty() { None } else { Some(array(&self.limits)) };
+        rule.with_optional("limits", limits).with_all(&self.others)
+    }
+
+    fn delay(&self) -> Period {
+        self.source.map_or(Period::ZERO, |rule| rule.delay)
+    }
+
+    /// Sets the delay, and an expiry that leaves time to sign after it.
+    fn with_delay(mut self, delay: Period) -> Self {
+        self.others = match delay {
+            Period::ZERO => self.others.without("delay"),
+            _ => self.others.replacing("delay", string(delay)),
         };
-
-        let keys = rule_keys(document).filter(|keys| rules.iter().any(|rule| rule.id == *keys.id));
-        for (requirement, alternative) in keys.flat_map(|keys| keys.approvals) {
-            let approvals = Approvals { min: requirement.min, alternative: alternative.cloned() };
-            match combined.require.entry(requirement.group.clone()) {
-                Entry::Occupied(known) => known.into_mut().combine(approvals),
-                Entry::Vacant(free) => {
-                    free.insert(approvals);
-                }
-            }
+        let expires = self.source.and_then(|rule| rule.expires);
+        if expires.is_none_or(|expires| expires <= delay) {
+            let expires = DAY.max(Period::from_ms(delay.as_ms().saturating_mul(2)));
+            self.others = self.others.replacing("expires", string(expires));
         }
-        combined
+        self
     }
+}
 
-    /// Applies the author's choices to the conditions for large payments, and fills in defaults.
-    pub(crate) fn with_terms(
-        mut self,
+impl ApprovalTerms {
+    /// Applies the author's choices to the copied conditions for large payments, and fills in
+    /// defaults. The result is never empty, and requires approvals.
+    pub(crate) fn apply_to<'d>(
+        &self,
         document: &Document,
-        terms: &ApprovalTerms,
-    ) -> Result<Self, EditError> {
-        let is_new = self.require.is_empty();
-        let default_delay = if is_new { self.delay.max(DEFAULT_DELAY) } else { self.delay };
-        self.delay = terms.delay.unwrap_or(default_delay);
-
-        if is_new || terms.group.is_some() || terms.approvals.is_some() {
-            let group = match self.require.keys().next() {
-                Some(inherited) if terms.group.is_none() && self.require.len() == 1 => inherited,
-                _ => terms.group(document)?,
-            };
-            let inherited_min = self.require.get(group).map(|known| known.min);
-            let min = terms.approvals.or(inherited_min).unwrap_or(DEFAULT_APPROVALS);
-            self.require = BTreeMap::from([(group.clone(), Approvals { min, alternative: None })]);
+        mut copies: Vec<Conditions<'d>>,
+    ) -> Result<Vec<Conditions<'d>>, EditError> {
+        if copies.is_empty() {
+            copies.push(Conditions::default());
         }
 
-        if self.expires.is_none_or(|expires| expires <= self.delay) {
-            self.expires = Some(DAY.max(Period::from_ms(self.delay.as_ms().saturating_mul(2))));
+        let mut inherited = BTreeMap::<&GroupId, u32>::new();
+        for required in copies.iter().filter_map(|copy| copy.source).flat_map(|rule| &rule.require)
+        {
+            let min = inherited.entry(&required.group).or_default();
+            *min = required.min.max(*min);
         }
-        Ok(self)
+        let chosen = self.chosen_approvals(document, &inherited)?;
+
+        // All these rules match the same payments, and the shortest expiry applies. Each therefore
+        // gets the longest delay, which its expiry must outlast.
+        let longest = copies.iter().map(Conditions::delay).max().unwrap_or_default();
+        let default_delay = if inherited.is_empty() { longest.max(DEFAULT_DELAY) } else { longest };
+        let delay = self.delay.unwrap_or(default_delay);
+
+        let apply = |mut copy: Conditions<'d>| {
+            if let Some(chosen) = &chosen {
+                copy.others = copy.others.replacing("require", array([chosen]));
+            }
+            copy.with_delay(delay)
+        };
+        Ok(copies.into_iter().map(apply).collect())
     }
 
-    pub(crate) fn add_to(&self, mut rule: NewTable) -> NewTable {
-        if !self.require.is_empty() {
-            let require = self.require.iter().map(|(group, Approvals { min, alternative })| {
-                let alternative = alternative.as_ref();
-                let alternative =
-                    alternative.map(|other| requirement_table(&other.group, other.min));
-                requirement_table(group, *min).with_optional("or", alternative)
-            });
-            rule = rule.with("require", array(require));
+    /// Returns the approvals that replace the `inherited` ones, unless those stay.
+    fn chosen_approvals(
+        &self,
+        document: &Document,
+        inherited: &BTreeMap<&GroupId, u32>,
+    ) -> Result<Option<NewTable>, EditError> {
+        if !inherited.is_empty() && self.group.is_none() && self.approvals.is_none() {
+            return Ok(None);
         }
-        if self.delay != Period::ZERO {
-            rule = rule.with_string("delay", self.delay);
-        }
-        rule.with_optional("expires", self.expires.map(string))
+
+        let group = match inherited.keys().next() {
+            Some(&only) if self.group.is_none() && inherited.len() == 1 => only,
+            _ => self.group(document)?,
+        };
+        let min = self.approvals.or_else(|| inherited.get(group).copied());
+        Ok(Some(requirement_table(group, min.unwrap_or(DEFAULT_APPROVALS))))
     }
 }

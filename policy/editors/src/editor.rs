@@ -5,11 +5,11 @@
 
 use std::ops::Range;
 
-use toml_edit::{Array, Item, Table, TableLike, Value};
+use toml_edit::{Array, Item, Key, Table, TableLike, Value};
 
 use crate::{
     EditError, ErrorKind,
-    render::{NewTable, array},
+    render::{NewTable, array, string},
 };
 
 /// A position in the parsed document, which may be absent. It hides whether a table is written as a
@@ -51,6 +51,27 @@ impl<'t> Cursor<'t> {
     /// Returns the entries of an array.
     pub(crate) fn entries(self) -> impl Iterator<Item = Self> {
         (0..usize::MAX).map(move |index| self.at(index)).take_while(|entry| entry.exists())
+    }
+
+    /// Copies a table with all its keys, and without its comments and layout.
+    pub(crate) fn copy_table(self) -> NewTable {
+        self.keys().fold(NewTable::default(), |copy, key| {
+            copy.with(&Key::new(key).to_string(), self.key(key).copy_value())
+        })
+    }
+
+    /// Renders a value on one line.
+    fn copy_value(self) -> String {
+        match self.0 {
+            Some(Item::Value(Value::String(text))) => string(text.value()),
+            Some(Item::ArrayOfTables(_) | Item::Value(Value::Array(_))) => {
+                array(self.entries().map(Self::copy_value))
+            }
+            Some(Item::Value(scalar)) if !scalar.is_inline_table() => {
+                scalar.clone().decorated("", "").to_string()
+            }
+            _ => self.copy_table().to_string(),
+        }
     }
 
     /// Returns the index of the entry that is this string, or a table with this `id`.

@@ -32,7 +32,7 @@
 //! | what a rule lets a wallet move; recognising the rules of services | `grants.rs` |
 //! | existing rules must not bypass a new limit | `widening.rs` |
 //! | every quorum must stay reachable | `quorums.rs` |
-//! | the default approvals and delay; the default `max_fee` | `conditions.rs`; `wallet/max_fee.rs` |
+//! | copied conditions, and the default approvals and delay; the default `max_fee` | `conditions.rs`; `wallet/max_fee.rs` |
 //! | the bound on a service's fees | `service/rules.rs` |
 //! | changing TOML in place | `editor.rs` |
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]

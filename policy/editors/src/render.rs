@@ -55,6 +55,29 @@ impl NewTable {
         }
     }
 
+    /// Replaces the value of a key, or adds the key.
+    pub(crate) fn replacing(mut self, key: &str, value: impl Display) -> Self {
+        let Some(pair) = self.pairs.iter_mut().find(|pair| has_key(pair, key)) else {
+            return self.with(key, value);
+        };
+        *pair = format!("{key} = {value}");
+        self
+    }
+
+    pub(crate) fn without(mut self, key: &str) -> Self {
+        self.pairs.retain(|pair| !has_key(pair, key));
+        self
+    }
+
+    /// Adds the keys of another table.
+    pub(crate) fn with_all(self, other: &Self) -> Self {
+        self.with_lines(&other.pairs)
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.pairs.is_empty()
+    }
+
     /// Adds lines that are already TOML.
     pub(crate) fn with_lines(mut self, lines: &[String]) -> Self {
         self.pairs.extend_from_slice(lines);
@@ -75,6 +98,10 @@ impl NewTable {
         }
         lines
     }
+}
+
+fn has_key(pair: &str, key: &str) -> bool {
+    pair.strip_prefix(key).is_some_and(|rest| rest.starts_with(" = "))
 }
 
 impl Display for NewTable {

@@ -5,7 +5,7 @@ use quorate_policy::{
     amount::Amount,
     chain::Asset,
     document::{
-        Document, Limit, Rule, Scope,
+        Document, Limit, Scope,
         units::{
             Units,
             written::{UnitError, WrittenAmount},
@@ -19,7 +19,7 @@ use crate::{
     ApprovalTerms, Cause, Caution, EditError,
     conditions::{Conditions, DAY},
     quorums,
-    render::{NewTable, array, string},
+    render::{NewTable, string},
     widening,
 };
 
@@ -131,23 +131,23 @@ pub(crate) struct Payments<'a> {
     /// The start of the rules' ids.
     pub(crate) prefix: String,
     pub(crate) asset: Asset,
-    /// The keys of `match`, apart from `asset`.
+    /// The keys of `match`. Any `asset` is replaced.
     pub(crate) matches: NewTable,
-    /// Rules for the coin, whose conditions and limits apply to all these payments too.
-    pub(crate) coin_rules: Vec<&'a Rule>,
-    /// Rules for large payments of the coin, whose conditions are the defaults for large ones here.
-    pub(crate) large_coin_rules: Vec<&'a Rule>,
+    /// The conditions of the coin's rules that apply to all these payments too.
+    pub(crate) conditions: Vec<Conditions<'a>>,
+    /// The conditions of the coin's rules for large payments, which are the defaults here.
+    pub(crate) large_conditions: Vec<Conditions<'a>>,
 }
 
 impl Payments<'_> {
-    /// Returns the two rules, the one with the limit first.
+    /// Returns the rules, the one with the limit first. Each set of conditions gets its own.
     pub(crate) fn rules(
         self,
         document: &Document,
         units: &Units<'_>,
         spending: &Spending,
     ) -> Result<Vec<NewTable>, EditError> {
-        let Self { prefix, asset, matches, coin_rules, large_coin_rules } = self;
+        let Self { prefix, asset, matches, mut conditions, large_conditions } = self;
         let daily_limit = resolve(units, "--daily-limit", &spending.daily_limit, asset)?;
         let approve_above = resolve(units, "--approve-above", &spending.approve_above, asset)?;
         if approve_above > daily_limit {
@@ -158,23 +158,28 @@ impl Payments<'_> {
                 .hint("check that the two amounts are not swapped"));
         }
 
-        // Token transfers pay fees and rent in the coin, so the coin's limits must apply to them.
-        let mut limits = vec![amount_limit(Some(DAY), asset, &spending.daily_limit.to_string())];
-        for limit in coin_rules.iter().flat_map(|rule| &rule.limits) {
-            if matches!(limit.asset, None | Some(Asset::Native)) {
-                limits.push(copy_limit(units, limit));
-            }
+        let limit = amount_limit(Some(DAY), asset, &spending.daily_limit.to_string());
+        if conditions.is_empty() {
+            conditions.push(Conditions::default());
         }
+        if let Some(first) = conditions.first_mut() {
+            first.add_limit(limit);
+        }
+        let matches = matches.replacing("asset", string(asset));
+        let mut rules = numbered_rules(&format!("{prefix}-payouts"), &matches, &conditions);
 
-        let matches = matches.with_string("asset", asset);
-        let payouts = NewTable::allow_rule(format_args!("{prefix}-payouts"), &matches)
-            .with("limits", array(limits));
-        let payouts = Conditions::of(document, &coin_rules).add_to(payouts);
-
+        let large_conditions = spending.approval.apply_to(document, large_conditions)?;
         let matches = matches.with_string("amount_over", &spending.approve_above);
-        let large = Conditions::of(document, &large_coin_rules)
-            .with_terms(document, &spending.approval)?
-            .add_to(NewTable::allow_rule(format_args!("{prefix}-large"), &matches));
-        Ok(vec![payouts, large])
+        rules.extend(numbered_rules(&format!("{prefix}-large"), &matches, &large_conditions));
+        Ok(rules)
     }
+}
+
+/// Renders an allow rule for each set of conditions, with the ids `ID`, `ID-2` and so on.
+fn numbered_rules(id: &str, matches: &NewTable, all: &[Conditions<'_>]) -> Vec<NewTable> {
+    let rule = |(conditions, number): (&Conditions<'_>, usize)| {
+        let id = if number == 1 { id.to_owned() } else { format!("{id}-{number}") };
+        conditions.add_to(NewTable::allow_rule(id, matches))
+    };
+    all.iter().zip(1..).map(rule).collect()
 }

@@ -10,14 +10,16 @@ use quorate_policy::{
     id::WalletId,
     limit_counter::standing,
     lint::lint,
+    time::Period,
 };
 
 use crate::{
-    ApprovalTerms, Cause, Draft, EditError, ErrorKind, HolderKey, Spending,
+    ApprovalTerms, Cause, Caution, Draft, EditError, ErrorKind, HolderKey, Spending, TokenGap,
     approver::{NewKey, Removal, Suspension},
     asset::{NewToken, TokenContract},
     budget::NewPrice,
     conditions::DAY,
+    hours::NewHours,
     import_abi::{AbiImport, ContractFile},
     limit::NewLimit,
     service::{NamedKey, NewServices, Role, Service},
@@ -215,17 +217,99 @@ fn a_price_replaces_its_entry_in_any_case_and_quotes_a_new_symbol() {
     assert!(draft.text().ends_with("eth = \"9 USD\" # A ceiling.\n\"USDC.E\" = \"3 USD\"\n"));
 }
 
-#[test]
-fn a_new_token_keeps_the_limit_on_the_coin_for_its_fees() {
-    let draft = with_wallet();
-    let token = NewToken {
+fn usdc() -> NewToken {
+    NewToken {
         name: "USDC".to_owned(),
         wallet: hot(),
         contract: Some(TokenContract { address: Address::parse(TOKEN).unwrap(), decimals: 6 }),
         spending: spending("900 USDC", "100 USDC"),
-        like: None,
+        like: Some("hot-payouts".parse().unwrap()),
         address_labels: Vec::new(),
-    };
+    }
+}
+
+/// Further rules for the coin, in other layouts than the editors write.
+const COIN_RULES: &str = r"
+[[rule]]
+id = 'weekdays'
+effect = 'allow'
+match.wallet = 'hot'
+match.kind = 'transfer'
+[rule.hours]
+days = 'mon-fri' # No weekends.
+zone = 'UTC'
+zone_rule = 'UTC0'
+
+[[rule]]
+id = 'huge'
+effect = 'allow'
+match = { wallet = 'hot', asset = 'native', amount_over = '3 ETH' }
+delay = '2d'
+hours = { days = 'tue', zone = 'UTC', zone_rule = 'UTC0' }
+[[rule.limits]]
+scope = 'wallet'
+window = '7d'
+count = 3
+
+[[rule]]
+id = 'alice'
+effect = 'allow'
+match = { wallet = 'hot', kind = 'transfer', initiator = 'alice' }
+hours = { days = 'wed', zone = 'UTC', zone_rule = 'UTC0' }
+";
+
+#[test]
+fn a_new_token_gets_every_condition_of_the_coin_and_no_wider_match() {
+    let mut draft = Draft::parse([with_wallet().text(), COIN_RULES].concat()).unwrap();
+    for (id, days) in [("hot-payouts", "mon-thu"), ("hot-large", "tue-wed")] {
+        let hours =
+            NewHours { days: Some(days.to_owned()), zone: "UTC".to_owned(), ..NewHours::default() };
+        draft = hours.apply(&draft, &id.parse().unwrap()).unwrap();
+    }
+
+    let edited = usdc().apply(&draft).unwrap();
+    for (copy, source) in [
+        ("hot-usdc-payouts", "hot-payouts"),
+        ("hot-usdc-payouts-2", "weekdays"),
+        ("hot-usdc-large", "hot-large"),
+        ("hot-usdc-large-2", "huge"),
+    ] {
+        let (copy, source) = (rule(&edited, copy), rule(&edited, source));
+        assert!(copy.hours.is_some());
+        assert_eq!((&copy.hours, &copy.require), (&source.hours, &source.require));
+        assert!(copy.limits.ends_with(&source.limits), "{}", edited.text());
+
+        let model = rule(&edited, "hot-payouts").matches;
+        assert_eq!((copy.matches.to, copy.matches.initiators), (model.to, model.initiators));
+    }
+    // The expiry of one rule for large payments must not end the delay of the other.
+    assert!(rule(&edited, "hot-usdc-large").expires > Some(rule(&edited, "huge").delay));
+
+    let token = "USDC".to_owned();
+    let gap = TokenGap::NoConditions;
+    let narrower =
+        Caution::TokenUnderRule { rule: "alice".parse().unwrap(), token: token.clone(), gap };
+    assert!(
+        edited.cautions.ends_with(&[narrower, Caution::UncheckedDecimals { token, decimals: 6 }])
+    );
+
+    let mut chosen = usdc();
+    chosen.spending.approval =
+        ApprovalTerms { approvals: Some(1), group: None, delay: Some(Period::ZERO) };
+    let edited = chosen.apply(&draft).unwrap();
+    for id in ["hot-usdc-large", "hot-usdc-large-2"] {
+        let large = rule(&edited, id);
+        assert_eq!(
+            (large.require[0].min, large.delay, large.hours.is_some()),
+            (1, Period::ZERO, true)
+        );
+    }
+}
+
+#[test]
+fn a_new_token_keeps_the_limit_on_the_coin_for_its_fees() {
+    let draft = with_wallet();
+    let token = usdc();
 
     let edited = token.apply(&draft).unwrap();
     let limits = rule(&edited, "hot-usdc-payouts").limits;

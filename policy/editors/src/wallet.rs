@@ -22,7 +22,7 @@ use quorate_policy::{
 
 use crate::{
     ApprovalTerms, Draft, EditError, Spending,
-    conditions::{Conditions, DAY, DEFAULT_APPROVALS, requirement_table},
+    conditions::{DAY, DEFAULT_APPROVALS, requirement_table},
     editor::Editor,
     grants, listed, quorums,
     render::{NewTable, array, string, strings},
@@ -191,8 +191,8 @@ impl NewWallet {
             prefix: self.name.to_string(),
             asset: Asset::Native,
             matches,
-            coin_rules: Vec::new(),
-            large_coin_rules: Vec::new(),
+            conditions: Vec::new(),
+            large_conditions: Vec::new(),
         };
 
         let rules = payments.rules(document, &units, &terms.spending)?;
@@ -271,7 +271,8 @@ impl NewWallet {
             NewTable::of("wallet", &self.name).with("initiator", self.initiators(document)?);
         let rule = NewTable::allow_rule(format_args!("{}-messages", self.name), &matches)
             .with("limits", array([spending::daily_count_limit(daily_count)]));
-        Ok(Conditions::default().with_terms(document, approval)?.add_to(rule))
+        let conditions = approval.apply_to(document, Vec::new())?;
+        Ok(conditions.iter().fold(rule, |rule, conditions| conditions.add_to(rule)))
     }
 
     fn add_opaque(

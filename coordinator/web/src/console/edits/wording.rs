@@ -45,6 +45,9 @@ pub(super) fn caution(t: Text, caution: &Caution) -> String {
         Caution::LowerServiceLimit(rule) => t.one("edits.lower_service_limit", rule),
         Caution::LimitBelowThreshold(rule) => t.one("edits.limit_below_threshold", rule),
         Caution::UnlistedToken { list, token } => t.fill("edits.unlisted_token", &[list, token]),
+        Caution::UncheckedDecimals { token, decimals } => {
+            t.fill("edits.unchecked_decimals", &[token, decimals])
+        }
         Caution::AnyRecipient { wallet, daily_limit, approve_above } => {
             t.fill("edits.any_recipient", &[wallet, daily_limit, approve_above])
         }
