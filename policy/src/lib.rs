@@ -94,6 +94,7 @@
 //! | passkey transfers and stake merges | `transfers/initiation.rs`, `evaluate/explicit.rs` |
 //! | the meanings and summaries of earlier releases | `document/legacy.rs`; `reading/legacy.rs` |
 //! | wrapped coins; a transaction's own expiration | `evaluate/wrapped.rs`; `evaluate/validity.rs` |
+//! | transfer authorisations (ERC-3009) | `evaluate/authorizations.rs` |
 //! | counting approvals; batch approvals | `statement.rs`, `evaluate/votes.rs`; `statement/batch.rs` |
 //! | address lists; their entries and index | `document/address_list.rs`; `document/address_book/` |
 //! | matching a transfer against a list | `evaluate/lists.rs` |

@@ -14,6 +14,7 @@ mod accounts;
 mod address_book;
 mod amounts;
 mod approvals;
+mod authorizations;
 mod block_lists;
 mod blockhash;
 mod budget_changes;

@@ -56,6 +56,9 @@ pub(crate) struct Typed {
     /// Whether the request is a call with the same effect as signing this data. A rule for the type
     /// does not allow that call, but can deny it or add conditions. Some fields may be absent.
     pub(crate) is_call: bool,
+    /// For a transfer authorisation (ERC-3009), the time from which the token refuses it, in Unix
+    /// milliseconds.
+    pub(crate) authorization_end_ms: Option<u64>,
     /// The name of the primary type.
     pub(crate) name: String,
     pub(crate) fields: Vec<Field>,

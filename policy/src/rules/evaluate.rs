@@ -32,6 +32,7 @@
 pub mod approval_times;
 pub mod approved_cancellation;
 pub mod attempt;
+mod authorizations;
 mod blocked;
 mod budgets;
 mod calls;

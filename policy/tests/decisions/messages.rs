@@ -211,7 +211,7 @@ fn a102_a_permit_counts_against_the_limit_like_an_allowance() {
     let verdict = case.decide_with(&keys(), &approve(401), &[]);
     assert_eq!(denied(&verdict), [Code::Limit]);
     assert!(case.spend_with(&keys(), &approve(400), &[]));
-    for name in ["permit2_single", "permit2_transfer", "authorization"] {
+    for name in ["permit2_single", "permit2_transfer"] {
         let verdict = case.decide_with(&keys(), &typed(name, |_| {}), &[]);
         assert_eq!(denied(&verdict), [Code::Limit], "{name}");
     }

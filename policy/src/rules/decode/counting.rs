@@ -28,7 +28,8 @@ use crate::rules::document::units::format::network_unit_among;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Counting {
     /// The counting of builds up to 0.1.5, for their receipts. It exempts raw top-ups, and skips
-    /// [`add_outflows`]. It also accepts embedded calls that are not decoded, as later releases did.
+    /// [`add_outflows`]. It also accepts embedded calls that are not decoded, and transfer
+    /// authorisations without bounds, as later releases did.
     #[cfg_attr(quorate_node_only, expect(dead_code, reason = "nodes verify no receipts"))]
     Superseded,
     Current,

@@ -16,7 +16,7 @@ use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
 use super::votes::{Subject, Votes};
-use super::{Facts, Needs, blocked, calls, change, hours, limits, validity};
+use super::{Facts, Needs, authorizations, blocked, calls, change, hours, limits, validity};
 use crate::base::id::PrincipalId;
 use crate::base::moment::Moment;
 use crate::base::record_id::PolicyHash;
@@ -123,6 +123,7 @@ impl<'a> Evaluation<'a> {
         if self.counting == Counting::Current {
             denials.extend(calls::check_embedded(request));
             denials.extend(change::check_sweep(&matched, request));
+            denials.extend(authorizations::check_named(request, &matched));
         }
         blocked::check(self.document, request, denials);
 
@@ -248,6 +249,10 @@ impl<'a> Evaluation<'a> {
         let own_expiry = validity::check(candidate.request, &intent.raw_tx, signing_ms, denials);
         let expires_ms = self.expires_ms(candidate, matched).min(own_expiry);
 
+        // Earlier releases signed without this check, and their receipts must still verify.
+        if self.counting == Counting::Current {
+            denials.extend(authorizations::check_end(candidate.request, expires_ms));
+        }
         if now_ms >= expires_ms {
             let message = format!("the request expired at {}", format_utc(expires_ms));
             let remedy = "check whether this or another request has signed the payment";

@@ -99,6 +99,7 @@ impl<'d> SafeTransaction<'d> {
             domain: None,
             needs_domain: false,
             is_call: true,
+            authorization_end_ms: None,
             name: "SafeTx".to_owned(),
             fields: values.iter().map(|(name, value)| field(name, value)).collect(),
         }

@@ -6,7 +6,7 @@
 //! | `SafeTx` of a Safe | the transfers, approvals and calls that the Safe would make, alone or in a batch |
 //! | `PackedUserOperation` (ERC-4337) | the same for a smart account, and its gas |
 //! | `Permit` of ERC-2612 and of DAI; all permits of Permit2 | [`Kind::Erc20Approve`] of the whole amount |
-//! | `TransferWithAuthorization`, `ReceiveWithAuthorization` (ERC-3009) | [`Kind::Erc20Transfer`] |
+//! | `TransferWithAuthorization`, `ReceiveWithAuthorization` (ERC-3009) | [`Kind::Erc20Transfer`], for which a rule must name the type |
 //! | anything else | [`Kind::TypedData`], for which a rule must name the type, and the contract or domain |
 //!
 //! A contract accepts signatures only for its exact type string. So a type that differs from these
@@ -93,7 +93,8 @@ pub(super) fn of(
     // Without both `chainId` and `verifyingContract`, a rule must name the domain, except for a
     // permit. Rules match one typed value, so one from a nested Safe call is a violation.
     let is_permit = matches!(data.type_text.as_str(), PERMIT | DAI_PERMIT);
-    let typed = data.for_rules(!data.domain.is_standard() && !is_permit);
+    let mut typed = data.for_rules(!data.domain.is_standard() && !is_permit);
+    typed.authorization_end_ms = authorization_end_ms(data);
     if effects.remarks.typed.replace(typed).is_some() {
         effects.remarks.violation = Some(safe::nested_execution());
     }
@@ -243,6 +244,15 @@ fn authorization(message: &Struct, token: [u8; 20]) -> Option<Described> {
         instant(message.amount("validBefore")?),
     );
     Some(vec![(transfer, line)])
+}
+
+/// Returns the `validBefore` of an ERC-3009 transfer in milliseconds, or `None` for another type.
+fn authorization_end_ms(data: &TypedData) -> Option<u64> {
+    if !matches!(data.type_text.as_str(), TRANSFER | RECEIVE) {
+        return None;
+    }
+    let seconds = data.message.amount("validBefore").and_then(Amount::to_u64);
+    Some(seconds.map_or(u64::MAX, |seconds| seconds.saturating_mul(1000)))
 }
 
 /// Decodes a Permit2 permit. Returns `None` for any other type at that address.

@@ -122,6 +122,7 @@ impl TypedData {
             domain: self.domain.name.clone(),
             needs_domain,
             is_call: false,
+            authorization_end_ms: None,
             name: self.name.clone(),
             fields: leaves.map(|(at, value)| field(&at, value)).collect(),
         }
