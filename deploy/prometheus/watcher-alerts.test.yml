@@ -29,6 +29,12 @@ tests:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="QuorateWalletDelegated",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_watcher_wrong_decimals_tokens{job="quorate",instance="w",chain="ethereum:1"}', values: 0+0x29 1+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateWrongDecimals"})', exp_samples: []}
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="QuorateWrongDecimals",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'up{job="quorate",instance="w"}', values: 1+0x29 0+0x30}
       - {series: 'quorate_watcher_freeze_pending{job="quorate",instance="w"}', values: 0+0x29 stale}
       - {series: 'up{job="quorate",instance="node-1"}', values: 0+0x60}

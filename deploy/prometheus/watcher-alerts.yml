@@ -27,6 +27,12 @@ groups:
         annotations:
           summary: "A wallet's main address runs delegated code"
           runbook: docs/runbooks/unsigned-outflow.md#alerts
+      - alert: QuorateWrongDecimals
+        expr: quorate_watcher_wrong_decimals_tokens > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A token on {{ $labels.chain }} has other decimals than the policy says, so its amounts and limits are wrong"
+          runbook: docs/runbooks/unsigned-outflow.md#alerts
       # Every watcher exports this metric, so it identifies a watcher's target.
       - alert: QuorateWatcherDown
         expr: up == 0 and on (job, instance) count_over_time(quorate_watcher_freeze_pending[7d])

@@ -15,7 +15,7 @@ GENESIS = "0000000000000000d698d4192c56cb6be724a558448e2684802de4d6cd8690dc"
 SOLID_BLOCKS = 5
 DAY_MS = 24 * 60 * 60 * 1000
 ENERGY_PRICE, BYTE_PRICE, MEMO_PRICE = 100, 1_000, 1_000_000
-TRANSFER, BALANCE_OF = (keccak256(it)[:4] for it in (b"transfer(address,uint256)", b"balanceOf(address)"))
+TRANSFER, BALANCE_OF, DECIMALS = (keccak256(it)[:4] for it in (b"transfer(address,uint256)", b"balanceOf(address)", b"decimals()"))
 TRANSFER_EVENT = keccak256(b"Transfer(address,address,uint256)")
 TRX = ""
 # The contract that pays a call's value to the address in its data.
@@ -76,6 +76,8 @@ class Chain:
 
     def constant_call(self, request: Json, is_solid: bool) -> Json:
         token, data = request["contract_address"], bytes.fromhex(request["data"])
+        if data == DECIMALS:
+            return {"result": {"result": True}, "constant_result": [f"{6:064x}"]}
         if data[:4] == BALANCE_OF:
             return {"result": {"result": True}, "constant_result": [f"{self.balance(token, '41' + data[16:36].hex(), is_solid):064x}"]}
         if int.from_bytes(data[36:], "big") > self.balances[token, request["owner_address"]]:

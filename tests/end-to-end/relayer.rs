@@ -1,5 +1,6 @@
 //! The relayer on anvil: bad endpoints, bad tokens, missing funds, nonce gaps and a second instance.
 
+mod decimals;
 pub(crate) mod proxy;
 mod watcher;
 
@@ -26,9 +27,9 @@ const USDC: u64 = 1_000_000;
 const ETHER: u128 = 1_000_000_000_000_000_000;
 /// Contract code that reverts every call.
 const REVERTS: &str = "0x60006000fd";
-/// Contract code that returns false from `transfer` and a large number from `balanceOf`, which it
-/// tells apart by the size of the input.
-const RETURNS_FALSE: &str = "0x6024361460641b60005260206000f3";
+/// Contract code that returns false from `transfer` and a large number from any other function,
+/// which it tells apart by the size of the input.
+const RETURNS_FALSE: &str = "0x604436141560641b60005260206000f3";
 
 struct Fixture {
     chain: ChainCluster,
@@ -161,7 +162,7 @@ impl Fixture {
 
     fn check_names_a_bad_endpoint(&self) {
         let checks = ok(&self.run("check"));
-        assert_eq!(checks["checks"].as_array().map(Vec::len), Some(9), "{checks}");
+        assert_eq!(checks["checks"].as_array().map(Vec::len), Some(10), "{checks}");
         self.proxies[1].set(Profile::WrongChain);
         let output = self.run("check");
         let text = String::from_utf8_lossy(&output.stdout);

@@ -173,7 +173,7 @@ pub struct Job {
     pub expires_ms: u64,
     /// The highest fee of one attempt.
     pub fee_cap: Amount,
-    /// The name and the decimals of its asset, if the policy has them. They are only for messages.
+    /// The name and the decimals of its asset, if the policy has them.
     pub unit: Option<(String, u8)>,
     /// Whether the core accepts a new attempt now: the policy allows one, none is being signed, and
     /// the pause after a refusal has passed.
@@ -342,6 +342,8 @@ pub enum Problem {
     LimitSpent,
     /// The transaction would fail.
     WouldRevert,
+    /// The token has other decimals on the chain than in the policy.
+    WrongDecimals,
     /// An earlier nonce is unused.
     NonceGap,
     /// A relearnt transfer that is on hold has an earlier nonce, its batch or the coins.
@@ -398,6 +400,7 @@ impl Problem {
             Self::FeeAboveCap => "fee_above_cap",
             Self::LimitSpent => "limit_spent",
             Self::WouldRevert => "would_revert",
+            Self::WrongDecimals => "wrong_decimals",
             Self::NonceGap => "nonce_gap",
             Self::BehindRelearnt => "behind_relearnt",
             Self::RpcUnavailable => "rpc_unavailable",

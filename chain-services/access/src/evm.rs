@@ -28,10 +28,11 @@ mod transaction;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
+use alloy_sol_types::SolCall as _;
 use futures_util::future::BoxFuture;
 use quorate_policy::{
     amount::Amount,
-    chain::{Asset, Chain},
+    chain::{Address as ChainAddress, Asset, Chain},
 };
 
 pub use self::{
@@ -47,11 +48,11 @@ use self::{
     plan::Planner,
     shared::SharedChain,
     track::RoundReceipts,
-    transaction::Sender,
+    transaction::{Sender, decimalsCall},
 };
 use crate::{
     driver::{Account, Driver, DriverFactory, Job, Plan, Progress, Workload},
-    rpc::{Endpoint, ErrorClass, RpcError},
+    rpc::{Endpoint, Endpoints, ErrorClass, RpcError},
     tracker::HeadSource,
 };
 
@@ -140,6 +141,21 @@ fn broadcast(endpoint: Endpoint, signed: Vec<u8>) -> BoxFuture<'static, Result<(
             sent => sent.map(drop),
         }
     })
+}
+
+/// Returns the result of a contract's `decimals()`, if it has that function.
+pub(crate) async fn decimals(
+    endpoints: &Endpoints,
+    token: ChainAddress,
+) -> Result<Option<u8>, RpcError> {
+    let ChainAddress::Ethereum(token) = token else { return Ok(None) };
+    let height = chain::height(endpoints).await?;
+    let read = |endpoint: Endpoint| async move {
+        let call = decimalsCall {}.abi_encode();
+        let number = chain::read_number(&endpoint, token.into(), call, height).await?;
+        Ok(number.and_then(|number| u8::try_from(number).ok()))
+    };
+    endpoints.agreed(read).await
 }
 
 fn create(account: Account) -> Result<Box<dyn Driver>, String> {

@@ -18,6 +18,7 @@
 //! | balance changes in a block; batched balances and traces | `changes.rs`; `balances.rs` |
 //! | balances at one block | `holdings.rs`, and each family's `holdings.rs` |
 //! | trusted tokens; finding allowances | `tokens.rs`; `evm/allowances.rs` |
+//! | a token's decimals must be the policy's | `decimals.rs` |
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 #![expect(missing_debug_implementations, reason = "handles and keys must not be printed")]
@@ -34,6 +35,7 @@ pub mod bitcoin;
 pub mod capabilities;
 pub mod changes;
 pub mod configured;
+pub mod decimals;
 pub mod directory;
 pub mod driver;
 pub mod evm;

@@ -36,7 +36,7 @@ use self::{
 use crate::{
     agreement::agreed_progress,
     driver::{Account, Driver, DriverFactory, Job, Plan, Progress, Workload},
-    rpc::{Endpoint, RpcError},
+    rpc::{Endpoint, Endpoints, RpcError},
     time::MonotonicTime,
     tracker::{HeadSource, PolledValue},
 };
@@ -52,6 +52,12 @@ pub(crate) const FACTORY: DriverFactory = DriverFactory {
     has_expiring_attempts: true,
     create: |account| Ok(Box::new(SolanaDriver::new(account)?)),
 };
+
+/// Returns the decimals of a mint, if there is one at this address.
+pub(crate) async fn decimals(endpoints: &Endpoints, mint: Address) -> Result<Option<u8>, RpcError> {
+    let mint = Node::new(endpoints.clone()).mint(mint).await?;
+    Ok(mint.map(|mint| mint.decimals))
+}
 
 /// An account without data may have to keep this balance, or none. Clusters may require less.
 const MIN_BALANCE: u64 = MARKER_LAMPORTS;

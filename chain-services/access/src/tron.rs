@@ -27,13 +27,13 @@ use quorate_policy::{
 pub(crate) use self::balances::{MAX_BALANCES, TronBalances};
 pub use self::blocks::TronBlocks;
 use self::{
-    node::{Block, Node, Prices},
+    node::{Block, LATEST, Node, Prices},
     polling::ReceiptReads,
-    transaction::{RoundTransaction, TronAddress},
+    transaction::{RoundTransaction, TronAddress, decimals_call},
 };
 use crate::{
     driver::{Account, Driver, DriverFactory, Job, Plan, Problem, Progress, Workload},
-    rpc::RpcError,
+    rpc::{Endpoint, Endpoints, RpcError},
     tracker::{HeadSource, PolledValue},
 };
 
@@ -48,6 +48,21 @@ pub(crate) const FACTORY: DriverFactory = DriverFactory {
     has_expiring_attempts: true,
     create: |account| Ok(Box::new(TronDriver::new(account)?)),
 };
+
+/// Returns the result of a contract's `decimals()`, if it has that function.
+pub(crate) async fn decimals(
+    endpoints: &Endpoints,
+    token: Address,
+) -> Result<Option<u8>, RpcError> {
+    let Some(token) = TronAddress::of(token) else { return Ok(None) };
+    let read = |endpoint: Endpoint| async move {
+        // A simulation needs a sender, and the token is an account that exists.
+        let simulation = node::simulate(&endpoint, LATEST, token, token, &decimals_call()).await?;
+        let number = simulation.amount().and_then(Amount::to_u64);
+        Ok(number.and_then(|number| u8::try_from(number).ok()))
+    };
+    endpoints.agreed(read).await
+}
 
 /// The values that all accounts of a network share.
 #[derive(Default)]

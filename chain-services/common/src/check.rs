@@ -9,6 +9,7 @@ use futures_util::future::{BoxFuture, join_all};
 use quorate_chain_access::{
     capabilities::{self, Capability, Service},
     configured::Chains,
+    decimals,
     rpc::{Endpoint, RpcError},
     settings::ChainSettings,
 };
@@ -62,8 +63,8 @@ impl Check {
     }
 }
 
-/// Checks the endpoints, the coordinator, the public keys and each wallet. Fails only if a CA file
-/// cannot be read.
+/// Checks the endpoints, the coordinator, the tokens, the public keys and each wallet. Fails only if
+/// a CA file cannot be read.
 pub fn check(
     config: &Config,
     key: [u8; 32],
@@ -100,6 +101,7 @@ async fn run_checks(
     let found = format!("connected; policy version {}", policy.version());
     checks.push(Check::new("coordinator", Ok(found)));
     checks.push(Check::new("cluster file", check_cluster_file(&client, &policy).await));
+    checks.extend(check_tokens(&chains, &policy).await);
 
     if let Some(watch) = &config.watch {
         checks.extend(check_books(&checks, &chains, watch, &policy));
@@ -187,6 +189,31 @@ fn check_books(
         if let Some(outcome) = books::contract_deposits(settings, rotation, &own) {
             checks.push(Check::new(format!("books {}", settings.chain), Ok(outcome)));
         }
+    }
+    checks
+}
+
+/// Compares the decimals of each named token on the configured chains with the policy's.
+async fn check_tokens(chains: &Chains, policy: &Document) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for token in policy.assets().iter().filter(|named| named.asset != Asset::Native) {
+        let Some((_, endpoints)) = chains.get(token.chain) else { continue };
+        let result = match decimals::read(&endpoints, token.chain, token.asset).await {
+            Ok(None) => Ok(format!(
+                "reports no decimals, so nothing has checked the policy's {}; compare the address and the decimals with the issuer's",
+                token.decimals
+            )),
+            Ok(on_chain) => match decimals::mismatch(&token.name, token.decimals, on_chain) {
+                Some(mismatch) => {
+                    Err(format!("{mismatch}; correct its [[asset]] with `quorate policy edit`"))
+                }
+                None => Ok(format!("has {} decimals, as the policy says", token.decimals)),
+            },
+            Err(error) => {
+                Err(format!("failed to read its decimals; check the endpoints ({error})"))
+            }
+        };
+        checks.push(Check::new(format!("token {} on {}", token.name, token.chain), result));
     }
     checks
 }

@@ -17,7 +17,10 @@ use quorate_policy::{
     id::WalletId,
     intent::SignedIntent,
     payload::{MAX_ROUNDS, RoundEnd, TransferIntent},
-    transfers::{initiator::authenticate, terms::fee_cap},
+    transfers::{
+        initiator::authenticate,
+        terms::{fee_cap, means_stated_amount},
+    },
     wallet_selector::{WalletSelector, wallet_id},
 };
 use quorate_proto::{
@@ -98,6 +101,12 @@ impl TransferUpdate {
             is_own.then_some(ListedAttempt { attempt, hash })
         });
 
+        // The relayer compares the decimals of its own copy of the policy with the chain's. An older
+        // copy may lack the token, so a transfer waits until that copy gives it the same amount.
+        let may_attempt = status.may_attempt
+            && means_stated_amount(policy.assets(), wallet.chain, &payment)
+            && authenticate(policy, &transfer);
+
         let round_ends = status.round_ends.iter().map(|end| RoundEnd::decode(end).ok());
         let has_reason = |code: &str| status.reasons.iter().any(|reason| reason.code == code);
         Some(Self {
@@ -111,7 +120,7 @@ impl TransferUpdate {
                 .map(|(name, decimals)| (name.to_owned(), decimals)),
             payment: Arc::new(payment),
             state: TransferState::parse(&status.state),
-            may_attempt: status.may_attempt && authenticate(policy, &transfer),
+            may_attempt,
             report: status.report,
             transfer,
         })

@@ -10,6 +10,7 @@
 //! | `follower`, `source`, `coin_tracker` | reads one endpoint's blocks, and handles reorgs |
 //! | `unreadable` | bounds the delay and the alerts that unreadable transactions cause |
 //! | `stalls` | reports endpoints that fail or lag |
+//! | `decimals` | reports tokens whose decimals differ from the policy's |
 //! | `requests`, `verification` | finds an outflow's request, and checks the nodes' logs |
 //! | `response` | freezes and opens an incident |
 //! | `allowances` | reports allowances to the console, and revokes them |
@@ -19,6 +20,7 @@ mod allowances;
 mod books;
 mod change_bounds;
 mod coin_tracker;
+mod decimals;
 mod directory;
 mod events;
 mod follower;
@@ -64,6 +66,10 @@ pub(crate) enum StepError {
     Audit(#[from] quorate_audit::Error),
     #[error(transparent)]
     Journal(#[from] JournalError),
+    #[error(
+        "failed to derive the addresses of wallet {wallet}; check its key, path and chain ({cause})"
+    )]
+    Derivation { wallet: String, cause: String },
 }
 
 /// The state that all tasks share.
@@ -280,6 +286,9 @@ async fn run_watcher(
 
         for reconciler in books::reconciler::for_chains(&chains) {
             watcher.spawn(&mut tasks, reconciler);
+        }
+        for monitor in decimals::for_chains(&chains) {
+            watcher.spawn(&mut tasks, monitor);
         }
         for reporter in allowances::for_chains(&chains, revoker) {
             watcher.spawn(&mut tasks, reporter);

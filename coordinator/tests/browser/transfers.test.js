@@ -10,14 +10,16 @@ const EXPLORER = "https://explorer.example/tx/";
 /** Contract code that reverts every call. */
 const REVERT = "0x60006000fd";
 
-/** Contract code that answers `balanceOf` like the demo's token, and logs 99% of a `transfer`. @param {string} topic */
+/** Contract code that answers `balanceOf` and `decimals` like the demo's token, and logs 99% of a `transfer`. @param {string} topic */
 const taxedToken = (topic) =>
   [
-    "0x36602414604857", // Jump to the last line if the call has one argument.
+    "0x36600414605c57", // Jump to the last line if the call has no argument.
+    "36602414604f57", // Jump to the line before it if the call has one.
     "60646024350460243503600052", // Store amount - amount / 100.
     `600435337f${topic.slice(2)}60206000a3`, // Log it, with the caller and the recipient.
     "600160005260206000f3", // Return true.
     "5b6004355460005260206000f3", // Return the slot that the argument names.
+    "5b600660005260206000f3", // Return 6.
   ].join("");
 
 test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t) => {

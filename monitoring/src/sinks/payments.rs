@@ -35,7 +35,7 @@ const fn event_type(
 
 const SUBMIT: &str = "submit";
 
-static EVENT_TYPES: [EventType; 28] = [
+static EVENT_TYPES: [EventType; 29] = [
     event_type("request.needs_approval", SUBMIT, "Request needs approval", true),
     event_type(
         "transfer.needs_approval",
@@ -82,6 +82,12 @@ static EVENT_TYPES: [EventType; 28] = [
     event_type("watcher.recovered", "watcher-recovered", "Watcher gets new blocks again", true),
     event_type("watcher.silent", "watcher-silent", "Watcher sends no pages of the books", true),
     event_type("account.delegated", "account-delegated", "Wallet runs delegated code", true),
+    event_type(
+        "token.wrong_decimals",
+        "token-wrong-decimals",
+        "Policy has wrong decimals for a token",
+        true,
+    ),
     event_type("endpoints.disagree", "endpoints-disagree", "RPC endpoints disagree", true),
     event_type(
         "transaction.unreadable",

@@ -21,6 +21,7 @@ const DYNAMIC_FEE_TYPE: u8 = 2;
 sol! {
     function transfer(address to, uint256 amount) returns (bool);
     function balanceOf(address owner) returns (uint256);
+    function decimals() returns (uint8);
     event Transfer(address indexed from, address indexed to, uint256 amount);
 }
 

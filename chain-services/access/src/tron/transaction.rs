@@ -28,6 +28,7 @@ pub(super) struct ContractType {
 sol! {
     function transfer(address to, uint256 amount);
     function balanceOf(address owner);
+    function decimals();
     event Transfer(address indexed from, address indexed to, uint256 amount);
 }
 
@@ -140,6 +141,10 @@ pub(super) fn transfer_call(to: TronAddress, amount: Amount) -> Vec<u8> {
 
 pub(super) fn balance_call(owner: TronAddress) -> Vec<u8> {
     balanceOfCall { owner: owner.0 }.abi_encode()
+}
+
+pub(super) fn decimals_call() -> Vec<u8> {
+    decimalsCall {}.abi_encode()
 }
 
 pub(super) fn id_of(raw: &[u8]) -> Digest {

@@ -5,8 +5,12 @@
 //! which is watched up to its *lookahead* beyond the last used one. A *scan* looks up the coins
 //! that an address had before it was watched.
 
+#[cfg(test)]
+mod tests;
+
 use std::{
     collections::{BTreeMap, HashSet},
+    fmt::Display,
     num::NonZero,
     ops::{Range, RangeInclusive},
     sync::Arc,
@@ -154,13 +158,18 @@ impl AddressRange {
         used.saturating_add(lookahead).max(self.minimum).min(self.size()).min(MAX_RANGE)
     }
 
-    fn derive(&self, positions: Range<u32>) -> Vec<DerivedAddress> {
-        let Ok(path) = DerivationPath::new(self.parent.as_slice()) else { return Vec::new() };
-        let Ok(parent) = self.key.child(&path) else { return Vec::new() };
-
+    /// Fails rather than leave an address out, because its deposits would then never be seen.
+    fn derive(&self, positions: Range<u32>) -> Result<Vec<DerivedAddress>, StepError> {
         let id = &self.wallet.id;
-        let derive = |position| {
-            let index = self.indices.start().checked_add(position)?;
+        let failed = |cause: &dyn Display| StepError::Derivation {
+            wallet: id.clone(),
+            cause: cause.to_string(),
+        };
+        let path = DerivationPath::new(self.parent.as_slice()).map_err(|error| failed(&error))?;
+        let parent = self.key.child(&path).map_err(|error| failed(&error))?;
+
+        let derive = |position: u32| {
+            let index = self.indices.start().saturating_add(position);
             let (steps, account) = match &self.kind {
                 RangeKind::Main => (Vec::new(), id.clone()),
                 RangeKind::Deposit(children) => {
@@ -168,10 +177,11 @@ impl AddressRange {
                 }
                 RangeKind::Change => (vec![index], id.clone()),
             };
-            let address = parent.child(&steps).ok()?.address(&self.wallet.chain).ok()?;
-            Some(DerivedAddress { position, address, account })
+            let child = parent.child(&steps).map_err(|error| failed(&error))?;
+            let address = child.address(&self.wallet.chain).map_err(|error| failed(&error))?;
+            Ok(DerivedAddress { position, address, account })
         };
-        positions.filter_map(derive).collect()
+        positions.map(derive).collect()
     }
 
     /// Finds or creates the range in the journal.
@@ -257,16 +267,16 @@ async fn extend(
     }
 
     let derive = |(range, id, positions): (Arc<AddressRange>, i64, Range<u32>)| {
-        tokio::task::spawn_blocking(move || AddressBatch {
-            range: id,
-            derived: positions.end,
-            addresses: range.derive(positions),
+        tokio::task::spawn_blocking(move || {
+            let derived = positions.end;
+            range.derive(positions).map(|addresses| AddressBatch { range: id, derived, addresses })
         })
     };
     let threads = thread::available_parallelism().map_or(1, NonZero::get);
     let batches = stream::iter(steps).map(derive).buffered(threads);
     let mut groups = batches.try_chunks(STEPS_PER_TRANSACTION);
     while let Some(group) = groups.try_next().await.map_err(storage)? {
+        let group = group.into_iter().collect::<Result<Vec<_>, _>>()?;
         watcher.database.transact(move |tx| addresses::add(tx, chain, &group)).await?;
     }
 
@@ -432,14 +442,18 @@ impl Task for Refresher {
     }
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
-        let fetched = self.fetch(watcher).await;
+        let mut result = self.fetch(watcher).await;
         // Without its first list of wallets, a new watcher would skip blocks.
         if self.blocked_at.is_some() {
             for (chain, quorum) in &self.quorums {
-                self.refresh(watcher, *chain, *quorum).await?;
+                match self.refresh(watcher, *chain, *quorum).await {
+                    // The other chains can still be watched.
+                    Err(error @ StepError::Derivation { .. }) => result = result.and(Err(error)),
+                    refreshed => refreshed?,
+                }
             }
         }
-        fetched?;
+        result?;
 
         let is_watched = |wallet: &Wallet| {
             wallet.key.is_some()

@@ -57,6 +57,10 @@ const UNWATCHED: MetricDescriptor = MetricDescriptor::gauge(
 );
 const DELEGATED: MetricDescriptor =
     MetricDescriptor::gauge("watcher_delegated_wallets", "Wallets whose main address has code");
+const WRONG_DECIMALS: MetricDescriptor = MetricDescriptor::gauge(
+    "watcher_wrong_decimals_tokens",
+    "Tokens that have other decimals on their chain than in the policy",
+);
 const BOOKED: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_booked_time_seconds",
     "Time of the last final block in the books",
@@ -86,6 +90,7 @@ struct State {
     unreadable: BTreeMap<String, u64>,
     unwatched: Vec<String>,
     delegated: BTreeMap<Chain, usize>,
+    wrong_decimals: BTreeMap<String, usize>,
     is_freeze_pending: bool,
     books: Vec<ChainProgress>,
     /// The chains whose books are never reconciled, because their rotation is switched off.
@@ -132,6 +137,10 @@ impl WatcherMetrics {
         self.0.lock().delegated.insert(chain, count);
     }
 
+    pub(super) fn set_wrong_decimals(&self, chain: Chain, count: usize) {
+        self.0.lock().wrong_decimals.insert(chain.to_string(), count);
+    }
+
     pub(super) fn set_books(&self, newest: &BooksPage) {
         self.0.lock().books.clone_from(&newest.chains);
     }
@@ -162,6 +171,8 @@ impl WatcherMetrics {
             scrape.put(&UNSIGNED, &labels, u64::from(counts.unsigned));
             scrape.put(&UNVERIFIED, &labels, u64::from(counts.unverified));
             scrape.put(&UNDECIDED, &labels, u64::from(counts.undecided));
+            let wrong_decimals = state.wrong_decimals.get(chain).copied().unwrap_or(0);
+            scrape.put(&WRONG_DECIMALS, &labels, wrong_decimals);
 
             let books = state.books.iter().find(|books| books.chain == *chain);
             scrape.put(&BOOKED, &labels, Milliseconds(books.map_or(0, |books| books.block_ms)));

@@ -43,6 +43,10 @@ fn describe_problem(problem: &str) -> Explanation {
             "Wait until the limit has room, or fees fall",
         ),
         "would_revert" => ("the transaction would revert", "Check the token and the recipient"),
+        "wrong_decimals" => (
+            "the token has other decimals on the chain than in the policy, so the amount is wrong",
+            "Cancel this transfer, and correct the token's decimals in the policy",
+        ),
         "rpc_unavailable" => ("its RPC endpoints are unavailable", "Check the relayer's endpoints"),
         "rpc_disagree" => ("its RPC endpoints disagree", "Check the relayer's endpoints"),
         "rate_limited" => {

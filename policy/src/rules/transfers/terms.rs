@@ -82,13 +82,18 @@ pub(crate) fn check_transfer(
     if amount.is_zero() {
         return Err(TransferError::Amount("it must be above zero"));
     }
-    if let Some(assets) = assets
-        && !stated_amount.is_empty()
-        && resolve_amount(assets, chain, stated_amount) != Ok((asset, amount))
-    {
+    if assets.is_some_and(|assets| !means_stated_amount(assets, chain, transfer)) {
         return Err(TransferError::StatedAmount(stated_amount.clone()));
     }
     Ok((kind, hook.check_transfer(chain, transfer).map_err(TransferError::Amount)?))
+}
+
+/// Returns whether a transfer's asset and amount are those that its initiator wrote, in these units.
+#[must_use]
+pub fn means_stated_amount(assets: &[AssetEntry], chain: Chain, transfer: &TransferIntent) -> bool {
+    let stated = &transfer.stated_amount;
+    stated.is_empty()
+        || resolve_amount(assets, chain, stated) == Ok((transfer.asset, transfer.amount))
 }
 
 /// Converts an amount with a symbol, or `N base units of ASSET`.

@@ -7,9 +7,13 @@
 //!
 //! A *cancellation* is an attempt that pays nothing, and only uses up a nonce or coin.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::HashSet,
+    time::{Duration, Instant},
+};
 
 use quorate_chain_access::{
+    decimals,
     driver::{Digest, Job, MAX_POLL_PAUSE, Plan, Workload},
     rpc::RpcError,
     time::{MonotonicTime, now_ms},
@@ -119,6 +123,13 @@ impl Worker {
 
         let mut jobs = self.note_work();
         self.request_permit(&jobs);
+
+        // A job that is blocked here keeps its earlier attempts, which can still pay.
+        let blocked = decimals::blocked_jobs(&self.open.account, &jobs).await;
+        let blocked_ids: HashSet<Digest> = blocked.iter().map(|blocked| blocked.id).collect();
+        for job in jobs.iter_mut().filter(|job| blocked_ids.contains(&job.id)) {
+            job.may_attempt = false;
+        }
         jobs.retain(|job| !self.is_queued(job) && (job.may_attempt || !job.attempts.is_empty()));
 
         // Withdrawals go before gas for deposit addresses. The sort is stable, so each group stays oldest first.
@@ -136,7 +147,9 @@ impl Worker {
             now_ms,
             monotonic_now: MonotonicTime::now(),
         };
-        self.open.driver.plan(&work).await
+        let mut plan = self.open.driver.plan(&work).await?;
+        plan.blocked.extend(blocked);
+        Ok(plan)
     }
 
     /// Stores a plan's changes, submits its attempts and requests the gas that it asks for.
