@@ -31,15 +31,17 @@ def test_a_signed_webhook_is_accepted() -> None:
         verify_webhook(BODY, headers, public_keys=KEYS, endpoint_id="shop")
 
 
-@pytest.mark.parametrize("kind", ["transfer.void", "transfer.failed", "transfer.sent"])
+@pytest.mark.parametrize("kind", ["transfer.unverified", "transfer.void", "transfer.failed", "transfer.sent"])
 def test_no_event_reports_a_closing(kind: str) -> None:
-    body = json.dumps({"type": kind, "data": {"idempotency_key": "wd-7", "state": "void", "vouched_by": "nodes"}})
+    claims = {} if kind == "transfer.unverified" else {"state": "void", "next_step": "To pay, send a new transfer."}
+    body = json.dumps({"type": kind, "data": {"idempotency_key": "wd-7", **claims}})
     event = verify_webhook(body, delivery(body=body), public_keys=KEYS, endpoint_id="shop")
     assert (event.type, event.data["state"], event.data["idempotency_key"]) == (
         "transfer.unverified",
         "unknown",
         "wd-7",
     )
+    assert "next_step" not in event.data
 
 
 def test_a_changed_stale_or_misdirected_webhook_is_refused() -> None:

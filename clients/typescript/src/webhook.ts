@@ -21,7 +21,7 @@ export interface WebhookReceiver {
 export interface WebhookEvent {
   /** The same in every delivery of the event. */
   id: string;
-  /** Such as `transfer.final`. `transfer.unverified` stands for `transfer.void` and `transfer.failed`. */
+  /** Such as `transfer.final`. `transfer.unverified` reports an end that you must verify with `getByKey`. */
   type: string;
   timestamp: string | null;
   data: Record<string, unknown>;
@@ -70,7 +70,8 @@ export function verifyWebhook(
 
 /** Replaces a report of `void` or `failed`. Only the coordinator signs an event, so it justifies no refund. */
 function withoutClosing(event: WebhookEvent): WebhookEvent {
-  const isClosing = ["void", "failed"].some(
+  // An honest sink sends only `transfer.unverified`.
+  const isClosing = ["unverified", "void", "failed"].some(
     (state) => event.type === `transfer.${state}` || event.data.state === state,
   );
   if (!isClosing) return event;
@@ -80,7 +81,8 @@ function withoutClosing(event: WebhookEvent): WebhookEvent {
     unknown_reason: "closing_unverified",
     detail: "The coordinator reports that it has ended. Get it by its idempotency key to verify that.",
   };
-  return { ...event, type: "transfer.unverified", data: { ...event.data, ...changes } };
+  const data = Object.fromEntries(Object.entries(event.data).filter(([name]) => name !== "next_step"));
+  return { ...event, type: "transfer.unverified", data: { ...data, ...changes } };
 }
 
 function readKeys(texts: readonly string[]): Uint8Array[] {

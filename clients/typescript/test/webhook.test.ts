@@ -29,10 +29,12 @@ test("a signed webhook is accepted", async () => {
 });
 
 test("no event reports a closing", () => {
-  for (const kind of ["transfer.void", "transfer.failed", "transfer.sent"]) {
-    const body = JSON.stringify({ type: kind, data: { idempotency_key: "wd-7", state: "void", vouched_by: "nodes" } });
+  for (const kind of ["transfer.unverified", "transfer.void", "transfer.failed", "transfer.sent"]) {
+    const claims = kind === "transfer.unverified" ? {} : { state: "void", next_step: "To pay, send a new transfer." };
+    const body = JSON.stringify({ type: kind, data: { idempotency_key: "wd-7", ...claims } });
     const { type, data } = verifyWebhook(body, delivery(0, body), receiver);
     assert.deepEqual([type, data.state, data.idempotency_key], ["transfer.unverified", "unknown", "wd-7"]);
+    assert.ok(!("next_step" in data));
   }
 });
 

@@ -22,7 +22,7 @@ class WebhookEvent:
 
     Attributes:
         id: The same in every delivery of the event.
-        type: Such as `transfer.final`. `transfer.unverified` stands for `transfer.void` and `transfer.failed`.
+        type: Such as `transfer.final`. `transfer.unverified` reports an end that you must verify with `get_by_key`.
     """
 
     id: str
@@ -65,8 +65,9 @@ def verify_webhook(
 
 def _without_closing(event: WebhookEvent) -> WebhookEvent:
     """Replaces a report of `void` or `failed`. Only the coordinator signs an event, so it justifies no refund."""
-    is_closing = event.type in ("transfer.void", "transfer.failed") or event.data.get("state") in ("void", "failed")
-    if not is_closing:
+    # An honest sink sends only the first type.
+    is_closing = event.type in ("transfer.unverified", "transfer.void", "transfer.failed")
+    if not is_closing and event.data.get("state") not in ("void", "failed"):
         return event
     changes = {
         "state": "unknown",
@@ -74,7 +75,8 @@ def _without_closing(event: WebhookEvent) -> WebhookEvent:
         "unknown_reason": "closing_unverified",
         "detail": "The coordinator reports that it has ended. Get it by its idempotency key to verify that.",
     }
-    return replace(event, type="transfer.unverified", data={**event.data, **changes})
+    data = {name: value for name, value in event.data.items() if name != "next_step"}
+    return replace(event, type="transfer.unverified", data={**data, **changes})
 
 
 def _verifies(key: bytes, message: bytes, signature: str) -> bool:
