@@ -200,16 +200,17 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// Refuses a second committee, which would keep the key through every refresh of the first.
     async fn bind_key(&mut self, name: &str, spec: &MigrationSpec) -> Result<(), PartyError> {
         let record = record_key(&spec.public_key);
-        let value = record_value(name, &spec.target());
+        let with_committee = record_value(name, &spec.target());
+        // A whole key outlives every refresh anyway, so its import binds only the name.
+        let value = match spec.holders.len() {
+            1 => record_value(name, &[]),
+            _ => with_committee.clone(),
+        };
+
+        // No binding is ever replaced: so far, a holder has shown only a public point.
         let store = &mut self.records.store;
         match store.get(&record).await? {
-            Some(stored) if *stored == value => Ok(()),
-            // A whole key outlives every refresh anyway, so a failed import binds only its name.
-            Some(stored)
-                if spec.holders.len() == 1 && stored.starts_with(&record_value(name, &[])) =>
-            {
-                Ok(store.put(&record, &value).await?)
-            }
+            Some(stored) if *stored == value || *stored == with_committee => Ok(()),
             None if store.create(&record, &value).await? => Ok(()),
             _ => Err(MigrationError::AlreadyMigrated(record).into()),
         }

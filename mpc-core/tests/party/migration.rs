@@ -277,6 +277,29 @@ fn holders_deal_each_key_to_only_one_committee() {
 }
 
 #[test]
+fn an_import_does_not_replace_the_binding_of_a_migration() {
+    let (cluster, (old, xpub)) = (Cluster::new(5), OldKey::bip32(Purpose::Bip340));
+    cluster.agree(&[0, 1, 2, 3], async |party| old.join(&cluster, &[2, 3], party).await);
+
+    // Node 4 offers the whole key to a committee of the two holders.
+    let mut masters =
+        (0..=u8::MAX).map(|seed| Xpriv::new_master(NetworkKind::Main, &[seed; 32]).unwrap());
+    let xpriv = masters.find(|key| key.chain_code == xpub.chain_code).unwrap();
+    let whole = OldShare::additive(SecretBytes::take(&mut xpriv.private_key.secret_bytes()));
+    let (holder, roster) = (cluster.keys[4].identity.public(), cluster.roster(BOTH));
+    let chain_code = xpub.chain_code.to_bytes();
+    let spec =
+        MigrationSpec::whole_key(old.purpose, &old.public_key, chain_code, holder, roster, 2)
+            .unwrap();
+    let mut results = cluster.run(&[0, 1, 4], async |node| match node {
+        4 => cluster.open(node).deal_old_share(KEY, &spec, &whole).await,
+        _ => cluster.open(node).migrate(KEY, &spec, None).await.map(drop),
+    });
+
+    assert_matches!(refusal(results.remove(0)), MigrationError::AlreadyMigrated(_));
+}
+
+#[test]
 fn a_migration_needs_at_least_two_holders_and_each_once() {
     let (cluster, old) = (Cluster::new(2), OldKey::frost(2));
     let [one, other] = [0, 1].map(|node| cluster.keys[node].identity.public());
