@@ -70,6 +70,8 @@ asset = [{ chain = "ethereum:31337", asset = "native", name = "ETH", decimals = 
 limit = [{ chain = "ethereum:31337", asset = "native", amount = "1 ETH", window = "1d" }]
 # Each open page checks for a recovery every three seconds.
 rate.connections_per_minute = 300
+# A recovery with outdated cards tests each guardian on them.
+rate.unknown_devices_per_hour = 120
 `;
 // ANCHOR_END: config
 

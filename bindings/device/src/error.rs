@@ -118,7 +118,9 @@ const fn wallet_code(error: WalletError) -> ErrorCode {
         WalletError::InvalidBackup | WalletError::InvalidFrame => ErrorCode::InvalidReply,
         WalletError::LoginRequired => ErrorCode::LoginRequired,
         WalletError::NameTaken | WalletError::SharedIdentity => ErrorCode::NameTaken,
-        WalletError::NotAGuardian | WalletError::WrongWallet => ErrorCode::WrongWallet,
+        WalletError::NotAGuardian | WalletError::OutdatedGuardians | WalletError::WrongWallet => {
+            ErrorCode::WrongWallet
+        }
         WalletError::NotFound => ErrorCode::NotFound,
         WalletError::NotPending | WalletError::StaleRequest => ErrorCode::StaleRequest,
         WalletError::RecoveryPending => ErrorCode::RecoveryPending,

@@ -169,7 +169,8 @@ export class Wallet {
 
   /**
    * Starts the delay, and returns the Unix time of its end in milliseconds. A change of guardians needs approvals from
-   * a threshold of the current ones and of the new ones.
+   * a threshold of the current ones and of the new ones. A recovery that keeps any current guardian gives
+   * `wrongWallet` if it adds one or lowers the threshold, so that an outdated list brings back no removed guardian.
    */
   startRecovery(request: string, approvals: readonly string[]): Promise<number> {
     return this.#remote({ startRecovery: { request, approvals } });

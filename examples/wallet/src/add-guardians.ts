@@ -56,8 +56,13 @@ function savedConfirmed(session: Session): Saved<string[]> {
   return session.saved("confirmed");
 }
 
-function hasPeople({ members }: Guardians): boolean {
-  return members.length > THRESHOLD;
+/** The recovery key takes the other places. A recovery with outdated cards can leave fewer than three people. */
+function peopleIn({ members }: Guardians): number {
+  return members.length - THRESHOLD;
+}
+
+function hasAllPeople(guardians: Guardians): boolean {
+  return peopleIn(guardians) >= NUMBERS.length;
 }
 
 async function namesOf(session: Session, { members }: Guardians): Promise<string[]> {
@@ -69,11 +74,13 @@ export async function guardiansPanel(session: Session, { guardians }: WalletInfo
   const [change, confirmed] = [await savedChange(session).get(), await savedConfirmed(session).get()];
   const names = (await namesOf(session, guardians)).join(", ");
   let [status, action] = ["If you lose your passkey, only your recovery key brings your wallet back.", "Add guardians"];
-  if (hasPeople(guardians)) {
+  if (hasAllPeople(guardians)) {
     const isConfirmed = confirmed?.every((did) => guardians.members.some((it) => it.did === did));
     status = `Your recovery key works, and so do any two of your three guardians${names && ` (${names})`}`;
     status += isConfirmed ? "." : ", once they have confirmed. This device has not seen that yet.";
     action = "Check your guardians";
+  } else if (peopleIn(guardians) > 0) {
+    status = `Your recovery kept only ${peopleIn(guardians)} of your three guardians. Choose all three again.`;
   }
   if (change && !change.isCancelled) {
     const finish = secondary("Finish adding guardians", () => session.resume("guardians"));
@@ -158,7 +165,7 @@ function showCancelled(session: Session, info: WalletInfo): void {
 
 export async function showGuardians(session: Session, info: WalletInfo): Promise<void> {
   const change = await savedChange(session).get();
-  if (!change) return hasPeople(info.guardians) ? showRehearsal(session, info) : showChoice(session, info);
+  if (!change) return hasAllPeople(info.guardians) ? showRehearsal(session, info) : showChoice(session, info);
   if (change.isCancelled) return showCancelled(session, info);
 
   const close = (): Promise<void> =>

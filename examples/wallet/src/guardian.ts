@@ -3,7 +3,7 @@
 import { decryptGuardianData, encryptGuardianData, type GuardianData, GuardianKey } from "quorate-wallet";
 import { UserError } from "./errors.js";
 import { createPasskey, type Login, newAccount, request, signIn } from "./login.js";
-import { type GuardianTask, isSameCopy, pack, unpack } from "./messages.js";
+import { type GuardianTask, isPartOf, isSameCopy, pack, unpack } from "./messages.js";
 import { copyable, field, form, panel, show, text } from "./ui.js";
 
 interface StoredData extends GuardianData {
@@ -65,14 +65,17 @@ function showRehearsal(login: Login, key: GuardianKey, data: GuardianData, task:
   );
 }
 
-/** In a recovery, only the guardian's own card and list of guardians count. */
+/** In a recovery, only the guardian's own card counts. Its list may lose the guardians that were removed since. */
 function showRecovery(key: GuardianKey, data: GuardianData, { step, payload, ...task }: GuardianTask): void {
   const kept = data.cards.find((it) => it.card === task.card);
   if (!kept) throw new UserError("This passkey does not know the wallet. Choose the one with which you confirmed it.");
-  const { owner = "", card, guardians } = kept;
+  const { owner = "", card } = kept;
+  const guardians = isPartOf(task.guardians, kept.guardians) ? task.guardians : kept.guardians;
+  const isShorter = guardians.members.length < kept.guardians.members.length;
   show(
     "Help with a recovery",
     text(`Call ${owner} and ask for the code. Do not accept it in a message: this moves their wallet.`),
+    isShorter ? text("It leaves out a guardian on your card. Ask whether they have removed one.") : "",
     form("Approve", [field("Code", { name: `${payload.slice(-32)}/code` })], async (code) => {
       const reply = step === "approve" ? key.approve(card, payload, code, guardians) : key.release(card, payload, code);
       showReply(owner, await reply);

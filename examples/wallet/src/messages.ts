@@ -54,6 +54,12 @@ export function isSameCopy(a: WalletCopy, b: WalletCopy): boolean {
   return first === second;
 }
 
+/** Whether `part` has the threshold of `whole`, and no other members. */
+export function isPartOf(part: Guardians, whole: Guardians): boolean {
+  const isKnown = ({ did }: Guardian): boolean => whole.members.some((it) => it.did === did);
+  return part.threshold === whole.threshold && part.members.every(isKnown);
+}
+
 export function pack<K extends keyof Messages>(kind: K, value: Messages[K]): string {
   return `${kind}.${base64urlnopad.encode(utf8.decode(JSON.stringify(value)))}`;
 }

@@ -1,16 +1,30 @@
 // Recovery without a copy: the card, approvals, the delay and the parts, all from the recovery key or from guardians.
 
-import type { RecoveryRequest } from "quorate-wallet";
+import type { Guardian, Guardians, RecoveryRequest } from "quorate-wallet";
 import { hasCode, UserError } from "./errors.js";
 import { guardianLink, isSameCopy, unpack, type WalletCopy } from "./messages.js";
 import { recoveryKeyField, withRecoveryKey } from "./recovery-key.js";
 import type { Saved } from "./saved.js";
 import type { Session } from "./session.js";
 import { createWallet } from "./setup.js";
-import { type Content, element, form, grouped, live, panel, pasteField, secondary, show, text } from "./ui.js";
+import {
+  type Content,
+  element,
+  form,
+  grouped,
+  live,
+  panel,
+  pasteField,
+  secondary,
+  show,
+  text,
+  warningPanel,
+} from "./ui.js";
 
 interface Recovery extends WalletCopy, RecoveryRequest {
   usesKey?: boolean;
+  /** Set if the guardians have changed since their cards were made. */
+  hasOutdatedCards?: boolean;
   readyAtMs?: number;
   release?: string;
 }
@@ -50,13 +64,48 @@ async function finishWithKey(session: Session, { guardians, request, code }: Rec
   await session.resume();
 }
 
+/** Returns a request, unless the list has a removed guardian. The server checks that before any approval. */
+async function requestIfCurrent(
+  { wallet }: Session,
+  card: string,
+  guardians: Guardians,
+): Promise<RecoveryRequest | undefined> {
+  const requested = await wallet.requestRecovery(card, guardians);
+  try {
+    await wallet.startRecovery(requested.request, []);
+  } catch (error) {
+    if (hasCode(error, "wrongWallet")) return undefined;
+    if (!hasCode(error, "tooFewGuardians")) throw error;
+  }
+  return requested;
+}
+
+/** The server can only shorten the cards' list, because it could name its own keys as the new guardians. */
+async function withoutRemoved(session: Session, { card, guardians }: WalletCopy, dids: string[]): Promise<Guardians> {
+  const listOf = (members: Guardian[]): Guardians => ({ threshold: guardians.threshold, members });
+  const senders = guardians.members.filter(({ did }) => dids.includes(did));
+  if (!(await requestIfCurrent(session, card, listOf(senders))))
+    throw new UserError("One of these two is no longer your guardian. Ask a current one for their card.");
+
+  const remaining = [...senders];
+  for (const member of guardians.members.filter((it) => !senders.includes(it))) {
+    if (await requestIfCurrent(session, card, listOf([...senders, member]))) remaining.push(member);
+  }
+  return listOf(remaining);
+}
+
 async function startWithCards(session: Session, first: string, second: string): Promise<void> {
   // One guardian alone could name another wallet, or other guardians.
   const [{ from, ...copy }, { from: other, ...otherCopy }] = [unpack("card", first), unpack("card", second)];
   if (from === other) throw new UserError("Both cards are from the same guardian. Ask a second one.");
   if (!isSameCopy(copy, otherCopy)) throw new UserError("The cards differ. Ask your third guardian.");
-  const { card, guardians } = copy;
-  await advance(session, { card, guardians, ...(await session.wallet.requestRecovery(card, guardians)) });
+  const { card } = copy;
+  const requested = await requestIfCurrent(session, card, copy.guardians);
+  if (requested) return advance(session, { card, guardians: copy.guardians, ...requested });
+
+  const guardians = await withoutRemoved(session, copy, [from, other]);
+  const shortened = await session.wallet.requestRecovery(card, guardians);
+  await advance(session, { card, guardians, ...shortened, hasOutdatedCards: true });
 }
 
 function showChoice(session: Session): void {
@@ -108,6 +157,12 @@ export async function showRecovery(session: Session): Promise<void> {
   if (readyAtMs === undefined) {
     show(
       "Ask two guardians to approve",
+      recovery.hasOutdatedCards
+        ? warningPanel(
+            "These cards are older than your last change of guardians",
+            text("Those you removed stay out, and those you added are not on the cards. Add them again afterwards."),
+          )
+        : "",
       text("Send them this link. A waiting time starts when you enter their replies."),
       guardianLink({ step: "approve", card, guardians, payload: request }),
       code,

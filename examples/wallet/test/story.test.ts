@@ -13,6 +13,8 @@ const EMAIL = "alice@example.org";
 const newPerson = (): Promise<Person> => Person.at(browser, url);
 const [phone, laptop, newPhone] = [await newPerson(), await newPerson(), await newPerson()];
 const guardians = [await newPerson(), await newPerson(), await newPerson()] as const;
+/** The contact of a fourth person, who is no guardian at first. */
+let newcomer: string;
 let address: string;
 let recoveryKey: string;
 
@@ -257,9 +259,12 @@ test("a guardian refuses a recovery that would change the guardians", async () =
   const [guardian] = guardians;
   await guardian.openAsGuardian(`${url}/#guardian`);
   const copy = unpack("card", await guardian.copy("Card"));
-  const forged = ["a", "b"].map((from) =>
-    pack("card", { ...copy, from, guardians: { ...copy.guardians, threshold: 1 } }),
-  );
+  const friend = await newPerson();
+  await friend.open(`${url}/#guardian`);
+  await friend.submit("Become a guardian", "Friend");
+  newcomer = await friend.copy("Contact");
+  const others = { threshold: 1, members: [unpack("contact", newcomer)] };
+  const forged = ["a", "b"].map((from) => pack("card", { ...copy, from, guardians: others }));
   await newPhone.replaceLostPasskey(EMAIL);
   await newPhone.submit("Use my guardians", ...forged);
   const code = await newPhone.read();
@@ -303,6 +308,43 @@ test("without a veto, guardians bring the same address to a new passkey", async 
   await newPhone.pay("0.1");
   await assertReceived("0.8");
   await phone.page.getByText(/Your wallet has moved|You are not signed in/).waitFor();
+});
+
+test("a recovery with outdated cards does not bring back a removed guardian", async () => {
+  const kept = guardians.slice(0, 2);
+  await newPhone.submit("Check your guardians");
+  await newPhone.submit("Choose other guardians");
+  await newPhone.sees("Choose three guardians");
+  const [sister = "", neighbour = ""] = await ask(newPhone, kept, "Contact");
+  await newPhone.submit("Continue", "Sister", sister, "Neighbour", neighbour, "Friend", newcomer, recoveryKey);
+  await newPhone.sees("Your guardians are being added");
+  await sleep(DELAY_SECONDS * 1_000);
+  await newPhone.submit("Continue");
+  await newPhone.sees("Ask them to confirm");
+
+  const tablet = await newPerson();
+  await tablet.replaceLostPasskey(EMAIL);
+  await tablet.sees("your other devices stop working");
+  const [first = "", second = "", removed = ""] = await ask(tablet, guardians, "Card");
+  await tablet.submit("Use my guardians", first, removed);
+  await tablet.sees("no longer your guardian");
+  await tablet.submit("Use my guardians", first, second);
+  await tablet.sees("Those you removed stay out");
+
+  const code = await tablet.read();
+  const approve = async (guardian: Person): Promise<void> => {
+    await guardian.sees("It leaves out a guardian");
+    await guardian.submit("Approve", code);
+  };
+  await tablet.submit("Start the recovery", ...(await ask(tablet, kept, "Reply", approve)));
+  await tablet.sees("Your recovery has started");
+  await sleep(DELAY_SECONDS * 1_000);
+  await tablet.submit("Continue");
+  await tablet.sees("Ask two guardians to finish");
+  await tablet.submit("Open my wallet", ...(await ask(tablet, kept, "Reply", approve)));
+  await tablet.sees("Only your new passkey works now");
+  await tablet.submit("Continue");
+  await tablet.sees("kept only 2 of your three guardians");
 });
 
 test("the recovery key alone recovers a wallet that has guardians", async () => {

@@ -105,6 +105,9 @@ pub enum WalletError {
     /// Fewer than the threshold of the new guardians approved a change of guardians.
     #[error("too few of the new guardians have approved the change; add their approvals")]
     TooFewNewGuardians,
+    /// A recovery keeps some current guardians, but adds others or lowers their threshold.
+    #[error("the guardians are not the current ones; use the newest list, or drop removed ones")]
+    OutdatedGuardians,
 }
 
 impl WalletError {
@@ -132,6 +135,7 @@ impl WalletError {
         Self::AlreadyRestored,
         Self::CopyRefused,
         Self::NoCopy,
+        Self::OutdatedGuardians,
     ];
 
     pub(super) fn refusal_code(self) -> u8 {

@@ -125,6 +125,18 @@ impl Guardians {
         self.members.iter().any(|member| member.contact.identity == identity)
     }
 
+    /// Refuses `next` as the guardians after a recovery if it could undo a change of guardians.
+    ///
+    /// A new device takes its list from guardians, who may have missed a change. Such a list has
+    /// the current guardians who supplied it, and the server cannot tell a removed guardian in it
+    /// from a new one. So a recovery either replaces all guardians, or gives nobody more power.
+    pub(super) fn check_after_recovery(&self, next: &Self) -> Result<(), WalletError> {
+        let is_current = |member: &Guardian| self.contains(member.contact.identity);
+        let replaces_all = !next.members.iter().any(is_current);
+        let adds_no_power = next.members.iter().all(is_current) && next.threshold >= self.threshold;
+        (replaces_all || adds_no_power).then_some(()).ok_or(WalletError::OutdatedGuardians)
+    }
+
     /// Refuses a guardian that holds a share: the server could open the backup, and the device
     /// would be lost together with its guardian.
     pub(super) fn check_excludes(&self, holders: [IdentityPublic; 2]) -> Result<(), WalletError> {

@@ -116,10 +116,13 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// A change of guardians needs approvals from a threshold of the current guardians, and from a
     /// threshold of the new ones. A guardian in both sets approves once.
     ///
+    /// A recovery that keeps any current guardian can neither add one nor lower the threshold, so
+    /// that an outdated list never brings back a removed guardian.
+    ///
     /// # Errors
     /// [`WalletError::TooFewGuardians`], [`WalletError::TooFewNewGuardians`],
-    /// [`WalletError::StaleRequest`], or [`WalletError::AlreadyRestored`] if the request has
-    /// finished.
+    /// [`WalletError::OutdatedGuardians`], [`WalletError::StaleRequest`], or
+    /// [`WalletError::AlreadyRestored`] if the request has finished.
     pub async fn start_recovery(
         &mut self,
         request: &RecoveryRequest,

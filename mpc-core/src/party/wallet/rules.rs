@@ -207,6 +207,10 @@ impl Wallet {
 
         let replaces_device = request.device() != self.device();
         ensure(replaces_device || !self.is_backup_released(), WalletError::AlreadyReleased)?;
+        // This precedes the approvals, so that a device can test a list before it asks for any.
+        if replaces_device {
+            guardians.check_after_recovery(&request.guardians)?;
+        }
         ensure(guardians.has_approved(&request.digest(), approvals), WalletError::TooFewGuardians)?;
         let ready_at_ms = now_ms.saturating_add(delay_ms);
         Ok(PendingRecovery { request, ready_at_ms, replaces_device })

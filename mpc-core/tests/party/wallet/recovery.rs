@@ -289,6 +289,41 @@ fn a_change_of_guardians_waits_and_shuts_out_the_former_ones() {
 }
 
 #[test]
+fn a_recovery_with_an_outdated_list_does_not_undo_a_change_of_guardians() {
+    let (mut fixture, card) = Fixture::with_wallet();
+    let [first, second, removed] = fixture.keys.each_ref().map(GuardianKey::guardian);
+    let added = GuardianKey::generate().guardian();
+    let kept = Guardians::new(2, [first.clone(), second.clone()]).unwrap();
+    let current = Guardians::new(2, [first, second, added]).unwrap();
+    let change = fixture.request(PHONE, &card, &current).unwrap();
+    fixture.start(PHONE, &change, &fixture.approvals(&card, &change)).unwrap();
+    fixture.wait(DELAY_MS);
+    fixture.change_guardians(&change).unwrap();
+
+    let before = fixture.snapshot(SERVER, "");
+    let lower_threshold = Guardians::new(1, current.members().to_vec()).unwrap();
+    assert!(fixture.guardians.members().contains(&removed));
+    for outdated in [&fixture.guardians, &lower_threshold] {
+        let request = fixture.request(NEW_PHONE, &card, outdated).unwrap();
+        // Not even the removed guardian's own approval brings it back.
+        for approvals in [approvals_of(&fixture.keys, &card, &request), Vec::new()] {
+            let started = fixture.start(NEW_PHONE, &request, &approvals);
+            assert_eq!(refusal(started), WalletError::OutdatedGuardians);
+        }
+    }
+    assert_eq!(fixture.snapshot(SERVER, ""), before);
+
+    fixture.guardians = kept;
+    let request = fixture.started(NEW_PHONE, &card);
+    fixture.wait(DELAY_MS);
+    let release = fixture.release(NEW_PHONE, &request).unwrap();
+    let part = |key: &GuardianKey| key.release(&card, &release, &request.code()).unwrap();
+    let parts: Vec<_> = fixture.keys[..2].iter().map(part).collect();
+    let wallet = fixture.restore(NEW_PHONE, &request, &parts).unwrap();
+    assert_eq!(wallet.guardians().unwrap(), fixture.guardians);
+}
+
+#[test]
 fn a_change_of_guardians_starts_only_once_the_new_ones_have_shown_their_keys() {
     let (fixture, card) = Fixture::with_wallet();
     let keys: Vec<_> = (0..16).map(|_| GuardianKey::generate()).collect();
