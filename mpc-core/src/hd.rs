@@ -32,6 +32,8 @@ use core::str::FromStr;
 
 #[cfg(not(quorate_node_only))]
 pub use extended::ExtendedKey;
+#[cfg(not(quorate_node_only))]
+pub use secret::chain_code_from_secret;
 
 use crate::group::{Ed25519, EncodedPoint, Point, Scalar, Secp256k1};
 use crate::id::Suite;

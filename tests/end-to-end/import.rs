@@ -2,14 +2,15 @@
 
 use std::fs;
 
-use bitcoin::bip32::{DerivationPath, Xpriv};
+use bitcoin::bip32::{ChainCode, ChildNumber, DerivationPath, Xpriv, Xpub};
+use bitcoin::hashes::{Hash as _, sha256};
 use bitcoin::secp256k1::Secp256k1;
 use bitcoin::{Address, KnownHrp};
 use quorate_client::keys::path;
 use serde_json::json;
 
 use crate::fitness::backup_table;
-use crate::verbs::{ok, quorate, run_ok};
+use crate::verbs::{assert_output, ok, quorate, run, run_ok};
 use crate::world::{reconfigure_nodes, start_cluster};
 
 /// The first test vector of BIP 39.
@@ -36,7 +37,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     let steps: DerivationPath = PATH.parse().expect("a path");
     let curve = Secp256k1::new();
     let account = master.and_then(|master| master.derive_priv(&curve, &steps));
-    let account = bitcoin::bip32::Xpub::from_priv(&curve, &account.expect("a key"));
+    let account = Xpub::from_priv(&curve, &account.expect("a key"));
 
     if quorate_policy::chain::Chain::parse("tron:mainnet").is_ok() {
         let args = ["key", "import", "tron", "--scheme", "ecdsa", "--dry-run", "--json"];
@@ -71,8 +72,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     assert!(info.imported && info.epoch == 1);
     let key = quorate_client::PublicKey::decode(&info.public_package).expect("a record");
     let child = key.child(&path("m/7").expect("a path")).expect("a child");
-    let seventh =
-        account.derive_pub(&curve, &[bitcoin::bip32::ChildNumber::from(7)]).expect("a child");
+    let seventh = account.derive_pub(&curve, &[ChildNumber::from(7)]).expect("a child");
     assert_eq!(hex::encode(child.public_key()), seventh.public_key.to_string());
 
     // The consent covers one key under one name, once.
@@ -96,10 +96,10 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     let shown = run_ok(&root, "key address tap");
     assert_eq!(shown["addresses"][0]["address"], address.as_str());
     // Watch-only descriptors use the original wallet's extended key as their root.
-    let top = bitcoin::bip32::Xpub {
+    let top = Xpub {
         depth: 0,
         parent_fingerprint: bitcoin::bip32::Fingerprint::default(),
-        child_number: bitcoin::bip32::ChildNumber::from(0),
+        child_number: ChildNumber::from(0),
         ..account
     };
     let receive = format!("tr([{}]{top}/0/*)#", top.fingerprint());
@@ -126,4 +126,65 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
         all.extend(args);
         assert_eq!(quorate(&root, &all).status.code(), Some(3), "{args:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_public_key_of_a_bare_secret_reveals_no_new_deposit_addresses() {
+    let (mut cluster, _dir) = start_cluster().await;
+    let dir = &cluster.layout().root().to_owned();
+    let curve = Secp256k1::new();
+    let master = Xpriv::new_master(bitcoin::NetworkKind::Main, &[7; 32]).expect("a key");
+    let secret = master.private_key.secret_bytes();
+    fs::write(dir.join("secret"), hex::encode(secret)).expect("a file");
+    fs::write(dir.join("xprv"), master.to_string()).expect("a file");
+
+    let public = Xpub::from_priv(&curve, &master);
+    let child_address = |chain_code: [u8; 32]| {
+        let root = Xpub { chain_code: ChainCode::from(chain_code), ..public };
+        let child = root.derive_pub(&curve, &[0, 3].map(ChildNumber::from)).expect("a child");
+        Address::p2tr(&curve, child.to_x_only_pub(), None, KnownHrp::Mainnet)
+    };
+    let hashed = sha256::Hash::hash(&[&b"quorate/import/chain-code/v1\n"[..], &secret].concat());
+    let import = |name: &str, options: &str| {
+        run(dir, &format!("key import {name} --scheme bip340 --secret-file {options}"))
+    };
+    let old_address = child_address([0; 32]);
+    let refused = import("old", &format!("secret --dry-run --expect-address {old_address}"));
+    assert_output(&refused, 11, "pass --zero-chain-code");
+    assert_output(&import("old", "xprv --dry-run --zero-chain-code"), 3, "leave it out");
+
+    let mut key_id = String::new();
+    for (name, option, chain_code) in
+        [("new", "", hashed.to_byte_array()), ("old", "--zero-chain-code", [0; 32])]
+    {
+        reconfigure_nodes(&mut cluster, |text| {
+            let rest = text.strip_prefix("import = ").and_then(|rest| rest.split_once('\n'));
+            let rest = rest.map_or(text, |(_, rest)| rest);
+            format!("import = \"{name} {}\"\n{rest}", public.public_key)
+        })
+        .await;
+        let options = format!("secret {option} --expect-address {}", child_address(chain_code));
+        assert_output(&import(name, &options), 0, "sign alone");
+
+        let client = cluster.client("operator").await.expect("an operator");
+        let info = client.key(name).await.expect("the key");
+        let key = quorate_client::PublicKey::decode(&info.public_package).expect("a record");
+        assert_eq!(*key.chain_code(), chain_code);
+        key_id = hex::encode(key.id());
+    }
+
+    let add_wallet = |name: &str, key: &str, range: &str| {
+        let amounts = "--daily-limit 2~BTC --approve-above 1~BTC";
+        let wallet = format!("{name} --from-key {key} --chain bitcoin:mainnet {range}");
+        run(dir, &format!("wallet add {wallet} {amounts} --draft {name}.toml"))
+    };
+    for (key, range) in [
+        ("old", "--deposit-addresses"),
+        ("old", "--children m/0/*"),
+        (key_id.as_str(), "--deposit-addresses"),
+    ] {
+        assert_output(&add_wallet("public", key, range), 3, "anybody could list");
+    }
+    assert_output(&add_wallet("used", "old", "--children m/0/0-99"), 0, "used.toml");
+    assert_output(&add_wallet("private", "new", "--deposit-addresses"), 0, "private.toml");
 }

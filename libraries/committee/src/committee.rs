@@ -162,6 +162,12 @@ impl Committee {
     /// A member is missing, declines or expects another key, or the name belongs to another key.
     /// Repeating the call is safe. A key can be imported under only one name.
     pub async fn import(&self, name: &str, key: &ExistingKey) -> Result<PublicKeyPackage, Error> {
+        if let Ok(stored) = self.key(name)
+            && key.was_imported_with_zeros(&stored)
+        {
+            return Ok(stored);
+        }
+
         if let Some(expected) = self.0.node.imports.get(name) {
             expected.offer(key);
         }

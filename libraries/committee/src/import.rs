@@ -5,6 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, Weak};
 
 use quorate_core::Zeroizing;
+use quorate_core::hd::chain_code_from_secret;
 use quorate_core::id::{KeyId, Suite};
 use quorate_core::party::migration::{MigrationSpec, OldShare};
 use quorate_core::party::{PartyError, RecordStore as _, StoredKey};
@@ -18,6 +19,8 @@ use crate::{Error, Members, PublicKeyPackage, Purpose, lock};
 /// A dealer's first frame in a replacement. The core ignores both, because they do not decode.
 pub(crate) const GENERATED_FRAME: &[u8] = &[0, 0];
 pub(crate) const IMPORTED_FRAME: &[u8] = &[0, 1];
+/// The chain code that releases up to 0.2.0 gave to a key without one.
+const ZERO_CHAIN_CODE: [u8; 32] = [0; 32];
 /// An extended key has 78 bytes and a checksum, which are at most this many Base58 digits.
 const MAX_EXTENDED_KEY: usize = 112;
 
@@ -31,18 +34,21 @@ const MAX_EXTENDED_KEY: usize = 112;
 pub struct ExistingKey {
     public: ExistingPublicKey,
     secret: Arc<OldShare>,
+    /// Whether the key came with its chain code.
+    is_extended: bool,
 }
 
 impl ExistingKey {
     /// Takes a key without children from memory, and wipes the source. It is a big-endian scalar for
     /// secp256k1, and a seed for Ed25519, such as the first 32 bytes of a Solana keypair. It keeps
-    /// its address at the path `m`.
+    /// its address at the path `m`. Its chain code is a hash of the secret, so that its public key
+    /// does not reveal its children.
     ///
     /// # Errors
     /// [`ErrorKind::InvalidInput`](crate::ErrorKind::InvalidInput) for zeros, or a scalar that is
     /// too large.
     pub fn take(purpose: Purpose, bytes: &mut [u8; 32]) -> Result<Self, Error> {
-        Self::new(purpose, SecretBytes::take(bytes), [0; 32])
+        Self::new(purpose, SecretBytes::take(bytes), None)
     }
 
     /// Reads a BIP 32 extended private key, such as an `xprv` or a `zprv`. It becomes the path `m`,
@@ -56,7 +62,20 @@ impl ExistingKey {
         let [0, secret @ ..] = &mut *key else {
             return Err(Error::invalid("this is an extended public key; pass the private one"));
         };
-        Self::new(purpose, SecretBytes::take(secret), chain_code)
+        Self::new(purpose, SecretBytes::take(secret), Some(chain_code))
+    }
+
+    /// Keeps the children that a key from [`Self::take`] had after an import by release 0.2.0. The
+    /// hosts name such a key with [`ExistingPublicKey::new`]. An extended key stays as it is.
+    ///
+    /// # Security
+    /// Anybody who knows the public key can derive the public keys of these children.
+    #[must_use]
+    pub const fn with_zero_chain_code(mut self) -> Self {
+        if !self.is_extended {
+            self.public.chain_code = ZERO_CHAIN_CODE;
+        }
+        self
     }
 
     /// The public key, for every host's [`Host::with_import`](crate::Host::with_import).
@@ -65,10 +84,16 @@ impl ExistingKey {
         &self.public
     }
 
+    /// Returns whether `stored` is this key with a chain code of zeros, which it keeps for good.
+    pub(crate) fn was_imported_with_zeros(&self, stored: &PublicKeyPackage) -> bool {
+        let earlier = ExistingPublicKey { chain_code: ZERO_CHAIN_CODE, ..self.public.clone() };
+        !self.is_extended && earlier.describes(stored)
+    }
+
     fn new(
         purpose: Purpose,
         mut secret: SecretBytes<32>,
-        chain_code: [u8; 32],
+        chain_code: Option<[u8; 32]>,
     ) -> Result<Self, Error> {
         let invalid =
             || Error::invalid("invalid private key; pass its 32 bytes, not a wiped buffer");
@@ -87,9 +112,13 @@ impl ExistingKey {
                 key.map_err(|_| invalid())?.verifying_key().to_sec1_bytes().into()
             }
         };
+
+        let is_extended = chain_code.is_some();
+        let chain_code =
+            chain_code.unwrap_or_else(|| chain_code_from_secret(secret.expose_secret()));
         let public =
             ExistingPublicKey { chain_code, ..ExistingPublicKey::new(purpose, &public_key)? };
-        Ok(Self { public, secret: Arc::new(OldShare::additive(secret)) })
+        Ok(Self { public, secret: Arc::new(OldShare::additive(secret)), is_extended })
     }
 }
 
@@ -103,7 +132,8 @@ pub struct ExistingPublicKey {
 
 impl ExistingPublicKey {
     /// Describes a key without children: 32 bytes for Ed25519, or SEC 1 for secp256k1. For Taproot,
-    /// pass the internal key with its parity byte.
+    /// pass the internal key with its parity byte. Only the private key determines the chain code,
+    /// so the host takes that from the member who imports the key.
     ///
     /// # Errors
     /// [`ErrorKind::InvalidInput`](crate::ErrorKind::InvalidInput).
@@ -126,7 +156,7 @@ impl ExistingPublicKey {
         let public_key = canonical.ok_or_else(|| {
             Error::invalid("invalid public key; pass 32 bytes for Ed25519, or 33 for secp256k1")
         })?;
-        Ok(Self { purpose, public_key, chain_code: [0; 32] })
+        Ok(Self { purpose, public_key, chain_code: ZERO_CHAIN_CODE })
     }
 
     /// Reads a BIP 32 extended public key, such as an `xpub` or a `zpub`.
@@ -153,8 +183,7 @@ impl ExistingPublicKey {
         &self.public_key
     }
 
-    /// The chain code. It is all zeros for a key without children, so anybody who knows such a key
-    /// can derive the public keys of its new children.
+    /// The chain code. It is all zeros in a description from [`Self::new`], which names none.
     #[must_use]
     pub const fn chain_code(&self) -> &[u8; 32] {
         &self.chain_code
@@ -208,7 +237,7 @@ impl ExtendedKey {
 
 /// An import that this host's program has allowed.
 pub(crate) struct ExpectedImport {
-    pub(crate) public: ExistingPublicKey,
+    public: ExistingPublicKey,
     /// The private key, while the program that offers it keeps it.
     secret: Mutex<Weak<OldShare>>,
 }
@@ -218,9 +247,17 @@ impl ExpectedImport {
         Self { public, secret: Mutex::default() }
     }
 
+    /// Returns whether `key` is the expected one. Unless the program has named a chain code, any
+    /// will do: the member who chooses it has the private key, and so could reveal every child.
+    pub(crate) fn admits(&self, key: &ExistingPublicKey) -> bool {
+        let expected = &self.public;
+        (key.purpose, &key.public_key) == (expected.purpose, &expected.public_key)
+            && [key.chain_code, ZERO_CHAIN_CODE].contains(&expected.chain_code)
+    }
+
     /// Lets this host deal `key`, if it is the expected one.
     pub(crate) fn offer(&self, key: &ExistingKey) {
-        if key.public == self.public {
+        if self.admits(&key.public) {
             *lock(&self.secret) = Arc::downgrade(&key.secret);
         }
     }

@@ -168,10 +168,10 @@ impl Node {
 
         // Whoever has a copy of an imported key can sign alone, so no callback alone admits one.
         let name = proposal.request.key();
-        let expected = self.imports.get(name).map(|import| &import.public);
+        let expected = self.imports.get(name);
         match proposal.request.action() {
             Action::Generate(_) if expected.is_some() => return Err(imported(name)),
-            Action::Import(key) if expected != Some(key) => {
+            Action::Import(key) if !expected.is_some_and(|import| import.admits(key)) => {
                 return Err(ErrorKind::Declined.with(format!(
                     "declined: this host does not expect that key as {name}; name it in \
                      Host::with_import on every host"

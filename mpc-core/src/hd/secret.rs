@@ -1,4 +1,5 @@
-//! Child keys of a whole private key, for moving funds after a recovery or an export.
+//! Child keys of a whole private key, for an import, or for moving funds after a recovery or an
+//! export.
 
 use zeroize::Zeroizing;
 
@@ -11,7 +12,19 @@ use crate::secret::SecretScalar;
 use crate::transcript::ciphersuite::{sha256, sha512};
 use crate::verify::ed25519_verify_strict;
 
+const CHAIN_CODE_LABEL: &[u8] = b"quorate/import/chain-code/v1\n";
 const NONCE_KEY_LABEL: &[u8] = b"quorate/recover/nonce/v1\n";
+
+/// The chain code for importing a private key that has none. `secret` is the scalar: big-endian for
+/// secp256k1, and little-endian for Ed25519.
+///
+/// With a constant chain code, anybody could derive the children from the public key, which the
+/// key's first payment reveals. This one is a hash of the secret, so a second import of the same
+/// key has the same children.
+#[must_use]
+pub fn chain_code_from_secret(secret: &[u8; 32]) -> [u8; 32] {
+    sha256(&[CHAIN_CODE_LABEL, secret])
+}
 
 impl PublicKeyPackage {
     /// The private key at `path`, from `root`, the private key at `m`. Both are scalars: big-endian

@@ -209,6 +209,10 @@ pub(crate) struct KeyImportArgs {
     /// A file with the passphrase of the keystore, or the BIP 39 passphrase of the mnemonic
     #[arg(long, value_name = "FILE", conflicts_with = "seed_file")]
     pub(crate) passphrase_file: Option<PathBuf>,
+    /// Keep the child keys from an import by Quorate 0.2.0 or earlier, for a key without a chain
+    /// code. Anybody who knows the public key can derive their addresses
+    #[arg(long)]
+    pub(crate) zero_chain_code: bool,
     /// Import only if the key, or one of its first child keys, has this address
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) expect_address: Option<String>,

@@ -60,7 +60,7 @@ pub struct ImportedKey<'a> {
     pub purpose: Purpose,
     /// Its encoded public key.
     pub public_key: &'a [u8],
-    /// All zeros if it has none.
+    /// Its chain code.
     pub chain_code: [u8; 32],
     /// The wallet that it comes from.
     pub wallet: &'a OldWallet,
@@ -200,14 +200,11 @@ impl ImportedKey<'_> {
     fn searched_paths(&self) -> Vec<Vec<u32>> {
         let mut paths = vec![Vec::new()];
         paths.extend_from_slice(&self.wallet.first_paths);
-        let has_chain_code = self.chain_code != [0; 32];
         for index in 0..GAP {
             let parents = self.wallet.first_paths.iter().filter_map(|path| path.split_last());
             paths.extend(parents.map(|(_, parent)| [parent, &[index]].concat()));
-            if has_chain_code {
-                paths.extend([vec![index], vec![0, index], vec![1, index], vec![index, 0, 0]]);
-                paths.extend(custodian_paths(index));
-            }
+            paths.extend([vec![index], vec![0, index], vec![1, index], vec![index, 0, 0]]);
+            paths.extend(custodian_paths(index));
         }
         paths
     }

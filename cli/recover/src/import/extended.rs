@@ -148,7 +148,7 @@ impl ExtendedKey {
 
         Ok(ImportedSecret {
             secret: SecretBytes::take(&mut key.0.private_key.secret_bytes()),
-            chain_code: key.0.chain_code.to_bytes(),
+            chain_code: Some(key.0.chain_code.to_bytes()),
             form,
             wallet,
         })

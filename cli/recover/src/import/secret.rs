@@ -41,8 +41,8 @@ pub enum Form {
 pub struct ImportedSecret {
     /// The scalar.
     pub secret: SecretBytes<32>,
-    /// All zeros if the file has none.
-    pub chain_code: [u8; 32],
+    /// The file's chain code, if its format has one.
+    pub chain_code: Option<[u8; 32]>,
     /// The form in which it was read.
     pub form: Form,
     /// The file's facts about the old wallet.
@@ -140,7 +140,7 @@ impl KeyFile<'_> {
 /// Takes a secret that has no chain code, and wipes the original.
 pub(super) fn bare(secret: &mut [u8; 32], form: Form) -> ImportedSecret {
     let wallet = OldWallet::default();
-    ImportedSecret { secret: SecretBytes::take(secret), chain_code: [0; 32], form, wallet }
+    ImportedSecret { secret: SecretBytes::take(secret), chain_code: None, form, wallet }
 }
 
 /// Takes a key that was in WIF.

@@ -2,8 +2,9 @@
 
 use std::str::FromStr as _;
 
-use bitcoin::bip32::{DerivationPath, Xpub};
+use bitcoin::bip32::{ChainCode, DerivationPath, Xpriv, Xpub};
 use bitcoin::secp256k1::Secp256k1;
+use sha2::{Digest as _, Sha256};
 
 use super::cluster::{Cluster, ECDSA, ED25519, has_kind, is_frame, settle};
 use crate::import::{GENERATED_FRAME, IMPORTED_FRAME};
@@ -46,6 +47,44 @@ async fn an_extended_key_keeps_its_children() {
             cluster.sign(1, ECDSA).await.unwrap();
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_children_of_a_bare_key_follow_from_its_public_key_only_on_request() {
+    let secret = Xpriv::from_str(XPRV).unwrap().private_key.secret_bytes();
+    let bare = || ExistingKey::take(Purpose::Bip340, &mut { secret }).unwrap();
+    let xpub = Xpub::from_str(XPUB).unwrap();
+    let public = ExistingPublicKey::new(Purpose::Bip340, &xpub.public_key.serialize()).unwrap();
+    let hashed = Sha256::new().chain_update("quorate/import/chain-code/v1\n").chain_update(secret);
+
+    for (key, chain_code) in
+        [(bare(), hashed.finalize().into()), (bare().with_zero_chain_code(), [0_u8; 32])]
+    {
+        let cluster = expecting("old", public.clone()).await;
+        let imported = cluster.host(2).import("old", &key).await.unwrap();
+
+        let root = Xpub { chain_code: ChainCode::from(chain_code), ..xpub };
+        let child = root.derive_pub(&Secp256k1::new(), &DerivationPath::from_str("0/7").unwrap());
+        let derived = imported.derive(&"m/0/7".parse().unwrap()).unwrap();
+        assert_eq!(derived.public_key, child.unwrap().public_key.serialize());
+
+        // A program may repeat the call at every start, also after an import by release 0.2.0.
+        assert_eq!(cluster.host(3).import("old", &bare()).await.unwrap(), imported);
+        let extended = ExistingKey::from_xprv(Purpose::Bip340, XPRV).unwrap();
+        let error = cluster.host(3).import("old", &extended).await.unwrap_err();
+        assert!(error.to_string().contains("is another key"), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_that_names_a_chain_code_admits_no_other() {
+    let mut secret = Xpriv::from_str(XPRV).unwrap().private_key.secret_bytes();
+    let bare = ExistingKey::take(Purpose::Bip340, &mut secret).unwrap();
+    let expected = ExistingPublicKey::from_xpub(Purpose::Bip340, XPUB).unwrap();
+    let cluster = expecting("old", expected).await;
+
+    let error = cluster.host(1).import("old", &bare).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Declined, "{error}");
 }
 
 #[tokio::test(start_paused = true)]

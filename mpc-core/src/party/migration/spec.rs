@@ -110,7 +110,8 @@ impl MigrationSpec {
     }
 
     /// Describes the import of a whole private key. Its one `holder` passes the key as an
-    /// [additive share](OldShare::additive). `chain_code` is all zeros for a key without children.
+    /// [additive share](OldShare::additive). For a key without a chain code, pass
+    /// [`hd::chain_code_from_secret`].
     ///
     /// # Security
     /// The holder, and whoever has a copy of the key, can always sign alone.

@@ -9,7 +9,7 @@ mod secret;
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 
-use quorate_core::id::Purpose;
+use quorate_core::{hd::chain_code_from_secret, id::Purpose};
 use quorate_policy::cluster::ClusterFile;
 use quorate_recover::import::{CHECK_HINT, Form, ImportedKey, ImportedSecret, KeyAddress};
 use serde_json::{Value, json};
@@ -31,12 +31,16 @@ const WARNING: &str = "WARNING: this key has been in one place. Every remaining 
 /// A note for someone who imports a seed.
 const SCALAR: &str = "The nodes share the scalar that SHA-512 derives from the seed, not the seed itself: an export yields this scalar, which most wallets do not accept.";
 
+/// A note for someone who imports a key without a chain code.
+const NEW_CHILDREN: &str = "note: if Quorate 0.2.0 or earlier has imported this key, its deposit and change addresses stay the same only with --zero-chain-code";
+
 pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply, Fail> {
     let purpose = Purpose::parse(&args.key.scheme)
         .ok_or_else(|| Fail::invalid("the scheme must be ed25519, ecdsa or bip340"))?;
     let imported = secret::read(args, purpose)?;
     let public_key = imported.public_key(purpose)?;
-    let ImportedSecret { secret, chain_code, form, wallet } = imported;
+    let chain_code = choose_chain_code(context, args, &imported)?;
+    let ImportedSecret { secret, form, wallet, .. } = imported;
     let known = ImportedKey { purpose, public_key: &public_key, chain_code, wallet: &wallet };
 
     let matched = find_expected_address(args, &known, form)?;
@@ -102,6 +106,25 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
     Ok(Reply::new(human, json))
 }
 
+fn choose_chain_code(
+    context: &Context,
+    args: &KeyImportArgs,
+    imported: &ImportedSecret,
+) -> Result<[u8; 32], Fail> {
+    match (imported.chain_code, args.zero_chain_code) {
+        (Some(own), false) => Ok(own),
+        (Some(_), true) => {
+            Err(Fail::invalid("--zero-chain-code applies only to a key without a chain code")
+                .hint("leave it out; this file determines its child keys"))
+        }
+        (None, false) => {
+            context.output.note(NEW_CHILDREN);
+            Ok(chain_code_from_secret(imported.secret.expose_secret()))
+        }
+        (None, true) => Ok([0; 32]),
+    }
+}
+
 /// Asks the user to compare the address, when no expected address was given.
 #[expect(clippy::disallowed_methods, reason = "`take` limits the read")]
 fn confirm_address(key: &ImportedKey<'_>) -> Result<(), Fail> {
@@ -154,6 +177,12 @@ fn find_expected_address(
     }
 
     let fail = Fail::from(known.mismatch(expected));
+    if (ImportedKey { chain_code: [0; 32], ..*known }).find(expected).is_some() {
+        return Err(
+            fail.hint("an earlier import gave the key this address: pass --zero-chain-code")
+        );
+    }
+
     let is_seed = form == Form::Scalar
         && known.purpose == Purpose::Ed25519
         && secret::as_seed(args).is_some_and(|public_key| {

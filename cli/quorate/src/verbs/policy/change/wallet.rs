@@ -17,8 +17,11 @@ use crate::{
     context::Context,
     fail::Fail,
     output::Reply,
-    verbs::policy::wallet_keys::{ConfirmedKey, confirmed_key},
+    verbs::policy::wallet_keys::{ConfirmedKey, confirmed_key, key_list},
 };
+
+/// The index at which a range such as `m/0/*` ends.
+const LAST_INDEX: u32 = (1 << 31) - 1;
 
 pub(in crate::verbs) async fn add(context: &Context, args: &WalletAddArgs) -> Result<Reply, Fail> {
     let mut change = Change::open(context, &args.change).await?;
@@ -91,6 +94,13 @@ async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<[u8; 32], Fai
     let name = args.from_key.as_deref().unwrap_or_else(|| args.name.as_str());
     let mut id = [0; 32];
     if hex::decode_to_slice(name, &mut id).is_ok() {
+        // An id also serves without a cluster, so the key may remain unknown.
+        if has_open_range(args)
+            && let Some(keys) = key_list(context).await
+            && let Some(info) = keys.iter().find(|info| *info.key_id == id)
+        {
+            check_private_children(name, &PublicKey::decode(&info.public_package)?)?;
+        }
         return Ok(id);
     }
 
@@ -101,7 +111,29 @@ async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<[u8; 32], Fai
         let message = format!("key {name} was imported, so nodes sign no opaque message with it");
         return Err(Fail::invalid(message).hint("generate a new key with `quorate key create`"));
     }
+    if has_open_range(args) {
+        check_private_children(name, &key)?;
+    }
     Ok(key.id())
+}
+
+/// Returns whether the wallet can get new deposit addresses without end. A range with a last index
+/// can describe addresses that are in use already, whose funds must stay spendable.
+fn has_open_range(args: &WalletAddArgs) -> bool {
+    args.deposit_addresses
+        || args.children.as_ref().is_some_and(|range| *range.indices().end() == LAST_INDEX)
+}
+
+fn check_private_children(name: &str, key: &PublicKey) -> Result<(), Fail> {
+    if *key.chain_code() != [0; 32] {
+        return Ok(());
+    }
+    let message = format!(
+        "key {name} was imported with a chain code of zeros, so anybody could list its deposit addresses"
+    );
+    Err(Fail::invalid(message).hint(
+        "take new deposit addresses from a key of `quorate key create`; for those in use already, pass their first and last index, as in --children m/0/0-999",
+    ))
 }
 
 fn check_scheme(name: &str, key: &PublicKey, chain: Chain) -> Result<(), Fail> {
