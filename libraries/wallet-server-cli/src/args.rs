@@ -62,6 +62,8 @@ pub(crate) enum Command {
     Retire(RetireArgs),
     /// Restore every wallet from the backup folder, and cancel every recovery. Stop all replicas first.
     Restore,
+    /// Accept a new backup folder, and copy every wallet to it. Check first that its volume is mounted.
+    AdoptBackupFolder,
     /// Copy the keys and the configuration to another file system. A restore needs them.
     CopyKeys {
         /// The folder for the copy, which must not exist yet.

@@ -36,6 +36,7 @@ pub(crate) async fn execute(args: &Args) -> Result<()> {
         Command::Wallet(command) => wallets::change(config, command).await,
         Command::Retire(args) => retire::retire(config, args).await,
         Command::Restore => maintenance::restore(config).await,
+        Command::AdoptBackupFolder => maintenance::adopt_backup_folder(config).await,
         Command::CopyKeys { folder } => copy_keys::copy_keys(config, &args.config, folder),
         Command::Thaw => maintenance::thaw(config).await,
         Command::ReplaceVault => maintenance::replace_vault(config).await,
@@ -52,6 +53,7 @@ pub(crate) async fn execute(args: &Args) -> Result<()> {
     | Command::Wallet(_)
     | Command::Retire(_)
     | Command::Restore
+    | Command::AdoptBackupFolder
     | Command::Thaw
     | Command::ReplaceVault
     | Command::Rotate(RotateCommand::Activate { .. }) = args.command

@@ -46,7 +46,10 @@ fn main_network(config: &Config) -> Option<&str> {
 }
 
 /// An empty mount point looks like a mounted volume, but is lost with this host's disk.
-fn check_backup_folder(config: &Config, folder: &Path) -> Result<()> {
+pub(crate) fn check_backup_folder(config: &Config, folder: &Path) -> Result<()> {
+    if main_network(config).is_none() {
+        return Ok(());
+    }
     let volume = file_system_of(folder).map_err(ServerError::BackupFolder)?;
 
     let mut originals = vec![&config.keys.path];

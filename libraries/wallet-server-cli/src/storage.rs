@@ -1,5 +1,7 @@
 //! Opens the configured databases with the keys of the key folder.
 
+use std::path::Path;
+
 use quorate_file_guard::disk::folder_of;
 use quorate_host::secrets::read_secret_line;
 use quorate_http::pem::{certificates, private_key};
@@ -15,9 +17,21 @@ use crate::keys::{SECRET, master_key_name};
 const RESTORE_DATABASE: &str = "correct database.path, or run `restore` if the database is lost";
 
 pub(crate) async fn open(config: &Config) -> Result<Storage> {
-    require_file(&config.database, RESTORE_DATABASE)?;
-    require_file(&config.vault, "correct vault.path, or run `replace-vault` if the vault is lost")?;
+    require_files(config)?;
     open_or_create(config).await
+}
+
+pub(crate) async fn adopt_backup_folder(config: &Config) -> Result<()> {
+    require_files(config)?;
+    let database = locate_database(config)?;
+    let vault = locate(&config.vault)?;
+    let (secret, master_keys) = read_keys(config)?;
+    Ok(Storage::adopt_backup_folder(database, vault, secret, master_keys).await?)
+}
+
+pub(crate) fn backup_folder(config: &Config) -> Result<&Path> {
+    let missing = || Failure::Invalid("there is no backup folder; set backup.folder".to_owned());
+    config.backup_folder.as_deref().ok_or_else(missing)
 }
 
 pub(crate) async fn open_or_create(config: &Config) -> Result<Storage> {
@@ -36,9 +50,7 @@ pub(crate) async fn replace_vault(config: &Config) -> Result<Storage> {
 }
 
 pub(crate) async fn restore(config: &Config) -> Result<(Storage, ThawReport)> {
-    if config.backup_folder.is_none() {
-        return Err(Failure::Invalid("there is no backup folder; set backup.folder".to_owned()));
-    }
+    backup_folder(config)?;
     let database = locate_database(config)?;
     let vault = locate(&config.vault)?;
     let (secret, master_keys) = read_keys(config)?;
@@ -54,6 +66,11 @@ pub(crate) fn checkpoint(config: &Config) {
             tracing::warn!(?path, %error, "checkpoint failed; keep the -wal file, and copy only with `backup`");
         }
     }
+}
+
+fn require_files(config: &Config) -> Result<()> {
+    require_file(&config.database, RESTORE_DATABASE)?;
+    require_file(&config.vault, "correct vault.path, or run `replace-vault` if the vault is lost")
 }
 
 /// The library would start a new database, in which every wallet's name is free again.

@@ -235,7 +235,7 @@ async fn assert_devices_sign(archive: &ArchivedServer) {
 }
 
 #[tokio::test]
-async fn the_first_start_copies_the_archived_wallets_to_the_backup_folder() {
+async fn the_archived_wallets_are_copied_to_an_adopted_backup_folder() {
     for release in RELEASES {
         let ArchivedServer { server, installation, manifest, .. } =
             ArchivedServer::start(release).await;
@@ -244,6 +244,9 @@ async fn the_first_start_copies_the_archived_wallets_to_the_backup_folder() {
 
         fs::create_dir(installation.path("backups")).unwrap();
         installation.configure("[backup]\nfolder = 'backups'");
+        let refusal = installation.fails("run", 6);
+        assert!(refusal.contains("`adopt-backup-folder`"), "{refusal}");
+        installation.succeeds("adopt-backup-folder");
         installation.run().stop().await;
         installation.configure("[database]\npath = 'new.db'\n[vault]\npath = 'new-vault.db'");
 

@@ -94,6 +94,7 @@ async fn a_main_network_needs_a_backup_folder_and_a_copy_of_the_keys_elsewhere()
     assert_refused(6, "check that it is mounted");
     fs::create_dir(installation.path("backups")).unwrap();
     assert_refused(3, "is on the file system of");
+    assert!(installation.fails("adopt-backup-folder", 3).contains("is on the file system of"));
     installation.edit("'backups'", &format!("{:?}", backups.path()));
     assert_refused(3, "run `copy-keys FOLDER`");
 

@@ -80,7 +80,9 @@ impl Database {
     /// revocation, retirement, erasure or rewrap succeeds before the folder has it.
     ///
     /// Put the folder on a volume that outlives the database, and pass it wherever the database is
-    /// opened. A replica needs either this folder or a synchronous standby of PostgreSQL.
+    /// opened. A replica needs either this folder or a synchronous standby of PostgreSQL. A database
+    /// that has wallets takes a new folder only through
+    /// [`Storage::adopt_backup_folder`](crate::Storage::adopt_backup_folder).
     #[must_use]
     pub fn with_backup_folder(self, folder: impl Into<PathBuf>) -> Self {
         Self { backup_folder: Some(folder.into()), ..self }

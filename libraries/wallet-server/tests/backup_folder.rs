@@ -28,12 +28,14 @@ on_both_databases!(
     a_restore_keeps_every_idempotency_key_and_the_last_charge,
     a_restore_gives_each_wallet_of_a_name_its_own_idempotency_keys,
     a_restore_takes_an_earlier_databases_idempotency_keys_from_their_former_wallet,
-    a_restore_keeps_the_last_key_of_a_file_that_was_copied_before_its_wallet,
+    a_restore_freezes_a_wallet_whose_idempotency_keys_may_be_lost,
     a_restore_binds_no_key_whose_charge_missed_the_folder,
     signatures_only_append_to_the_idempotency_keys,
     no_signature_leaves_before_the_folder_has_its_charge,
     a_torn_idempotency_key_is_repaired_and_a_damaged_one_is_refused,
     a_default_replica_starts_only_with_a_backup_folder_elsewhere,
+    only_an_operator_gives_wallets_a_new_folder,
+    a_folder_without_an_id_gets_one_at_the_next_start,
     without_the_folder_a_wallet_vetoes_and_keeps_its_share,
     no_reply_shows_a_commit_that_the_folder_lacks,
     an_earlier_database_never_overwrites_the_folder,
@@ -53,10 +55,23 @@ pub(crate) struct Volume(TempDir);
 impl Volume {
     /// Restarts the cluster with a new backup folder.
     pub(crate) async fn attach(cluster: &mut Cluster) -> Self {
+        let volume = Self::empty();
+        volume.adopt(cluster, &[1]).await;
+        volume
+    }
+
+    /// Restarts the cluster with this folder and these master keys.
+    pub(crate) async fn adopt(&self, cluster: &mut Cluster, numbers: &[u8]) {
+        cluster.backup_folder = Some(self.folder());
+        let (database, vault) = (cluster.database_location(), cluster.vault.location());
+        let secret = ServerSecret::from_bytes(SECRET.into());
+        Storage::adopt_backup_folder(database, vault, secret, master_keys(numbers)).await.unwrap();
+        cluster.reopen(numbers).await;
+    }
+
+    fn empty() -> Self {
         let volume = Self(tempfile::tempdir().unwrap());
         fs::create_dir(volume.folder()).unwrap();
-        cluster.backup_folder = Some(volume.folder());
-        cluster.reopen(&[1]).await;
         volume
     }
 
@@ -87,8 +102,7 @@ impl Volume {
     /// Moves the cluster to empty databases, and to a copy of the folder as it is now, which the
     /// lost replicas cannot write.
     pub(crate) fn lose_disk(&self, cluster: &mut Cluster) -> Self {
-        let copy = Self(tempfile::tempdir().unwrap());
-        fs::create_dir(copy.folder()).unwrap();
+        let copy = Self::empty();
         for entry in fs::read_dir(self.folder()).unwrap().map(Result::unwrap) {
             if entry.path().extension().is_none_or(|extension| extension != "part") {
                 fs::copy(entry.path(), copy.folder().join(entry.file_name())).unwrap();
@@ -378,20 +392,39 @@ async fn a_restore_takes_an_earlier_databases_idempotency_keys_from_their_former
 }
 
 /// A copy of a folder that is in use has files from different moments.
-async fn a_restore_keeps_the_last_key_of_a_file_that_was_copied_before_its_wallet(
-    mut cluster: Cluster,
-) {
+async fn a_restore_freezes_a_wallet_whose_idempotency_keys_may_be_lost(mut cluster: Cluster) {
     let volume = Volume::attach(&mut cluster).await;
-    let (device, _) = Device::with_wallet(&cluster, "alice").await;
-    device.pay(&cluster, "one", 1).await.unwrap();
-    let earlier = fs::read(&volume.idempotency_files()[0]).unwrap();
-    device.pay(&cluster, "two", 2).await.unwrap();
+    let (missing, _) = Device::with_wallet(&cluster, "missing").await;
+    let (short, _) = Device::with_wallet(&cluster, "short").await;
+    let (whole, _) = Device::with_wallet(&cluster, "whole").await;
+    let file_of = |volume: &Volume, wallet: &str| {
+        let mut files = volume.idempotency_files().into_iter();
+        files.find(|file| file.file_prefix() == Some(wallet.as_ref())).unwrap()
+    };
+    for device in [&missing, &short, &whole] {
+        device.pay(&cluster, "one", 1).await.unwrap();
+    }
+    let earlier = fs::read(file_of(&volume, "short")).unwrap();
+    short.pay(&cluster, "two", 2).await.unwrap();
+
+    // A database that is up to date has the keys itself.
+    fs::remove_file(file_of(&volume, "whole")).unwrap();
+    assert_eq!(restore(&mut cluster, &[1]).await.unwrap(), ThawReport::default());
 
     let volume = volume.lose_disk(&mut cluster);
-    fs::write(&volume.idempotency_files()[0], earlier).unwrap();
-    restore(&mut cluster, &[1]).await.unwrap();
+    fs::remove_file(file_of(&volume, "missing")).unwrap();
+    fs::write(file_of(&volume, "short"), earlier).unwrap();
+    for _repeat in 0..2 {
+        assert_eq!(restore(&mut cluster, &[1]).await.unwrap().frozen, ["missing", "short"]);
+    }
+    for device in [&missing, &short] {
+        assert_eq!(refusal(device.pay(&cluster, "one", 5).await), ServerRefusal::Frozen);
+    }
+    assert_bound(&cluster, &whole, &[("one", 1)]).await;
 
-    assert_bound(&cluster, &device, &[("one", 1), ("two", 2)]).await;
+    cluster.storages[0].accept_rollback("short").await.unwrap();
+    cluster.storages[0].undo_rollback_revocation("short").await.unwrap();
+    assert_bound(&cluster, &short, &[("one", 1), ("two", 2)]).await;
 }
 
 async fn a_restore_binds_no_key_whose_charge_missed_the_folder(mut cluster: Cluster) {
@@ -500,6 +533,56 @@ async fn a_default_replica_starts_only_with_a_backup_folder_elsewhere(cluster: C
 
     let elsewhere = tempfile::tempdir_in("/dev/shm").unwrap();
     start(database.with_backup_folder(elsewhere.path())).await.unwrap();
+}
+
+/// Does what a replica does to the folder when it starts.
+async fn start_on(cluster: &mut Cluster, volume: &Volume) -> Result<(), ServerError> {
+    cluster.backup_folder = Some(volume.folder());
+    cluster.open(master_keys(&[1])).await?.update_backup_folder().await
+}
+
+async fn only_an_operator_gives_wallets_a_new_folder(mut cluster: Cluster) {
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    let first = Volume::empty();
+    assert_fails!(start_on(&mut cluster, &first).await, ServerError::BackupFolder(_));
+    first.adopt(&mut cluster, &[1]).await;
+
+    let mount = first.unmount();
+    assert_fails!(start_on(&mut cluster, &first).await, ServerError::BackupFolder(_));
+    assert_eq!(fs::read_dir(first.folder()).unwrap().count(), 0);
+    mount();
+    start_on(&mut cluster, &first).await.unwrap();
+
+    // A mount point can have been the folder once, during an outage of its volume.
+    let second = Volume::attach(&mut cluster).await;
+    assert_fails!(start_on(&mut cluster, &first).await, ServerError::BackupMismatch(_));
+    assert_fails!(restore(&mut cluster, &[1]).await, ServerError::BackupMismatch(_));
+    let command = cluster.open(master_keys(&[1])).await.unwrap();
+    let key = key_of(&cluster, "alice").await;
+    assert_fails!(command.retire_wallet("alice", key).await, ServerError::BackupMismatch(_));
+
+    let _volume = second.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
+    device.pay(&cluster, "one", 1).await.unwrap();
+    assert_fails!(start_on(&mut cluster, &first).await, ServerError::BackupMismatch(_));
+}
+
+async fn a_folder_without_an_id_gets_one_at_the_next_start(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    Device::with_wallet(&cluster, "alice").await;
+    let id = volume.folder().join("id");
+    fs::remove_file(&id).unwrap();
+    assert_fails!(start_on(&mut cluster, &volume).await, ServerError::BackupMismatch(_));
+
+    // This is the state that release 0.2.0 leaves.
+    cluster.database.execute("DELETE FROM quorate_backup_folder");
+    let mount = volume.unmount();
+    assert_fails!(start_on(&mut cluster, &volume).await, ServerError::BackupFolder(_));
+    mount();
+    start_on(&mut cluster, &volume).await.unwrap();
+
+    let stored = cluster.database.bytes("SELECT value FROM quorate_backup_folder");
+    assert_eq!(fs::read(id).unwrap(), stored);
 }
 
 async fn without_the_folder_a_wallet_vetoes_and_keeps_its_share(mut cluster: Cluster) {
@@ -684,9 +767,8 @@ async fn a_restore_updates_a_database_whose_key_is_in_the_vault(mut cluster: Clu
     cluster.move_key_to_vault();
     cluster.back_up("old");
 
-    let volume = tempfile::tempdir().unwrap();
-    cluster.backup_folder = Some(volume.path().to_owned());
-    cluster.reopen(&[2]).await;
+    let volume = Volume::empty();
+    volume.adopt(&mut cluster, &[2]).await;
     device.refresh(&cluster, 1).await.unwrap();
 
     cluster.restore("old");

@@ -65,7 +65,7 @@ impl TestDatabase {
         self.value(sql)
     }
 
-    fn bytes(&self, sql: &str) -> Vec<u8> {
+    pub(crate) fn bytes(&self, sql: &str) -> Vec<u8> {
         self.value(sql)
     }
 

@@ -52,6 +52,16 @@ pub(super) async fn restore(config: &Config) -> Result<Report> {
     Ok(Report { text, json: json!({"wallets": wallets, "retired": retired, "frozen": frozen}) })
 }
 
+pub(super) async fn adopt_backup_folder(config: &Config) -> Result<Report> {
+    let folder = storage::backup_folder(config)?;
+    durability::check_backup_folder(config, folder)?;
+    storage::adopt_backup_folder(config).await?;
+
+    let folder = folder.display().to_string();
+    let text = format!("{folder} has every wallet. Restart every replica with this folder.");
+    Ok(Report { text, json: json!({"folder": folder}) })
+}
+
 pub(super) async fn thaw(config: &Config) -> Result<Report> {
     let report = storage::open(config).await?.thaw_all().await?;
 

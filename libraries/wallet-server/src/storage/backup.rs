@@ -3,6 +3,7 @@
 //! A copy is always of the database's present state, and is read and written under a file lock. So
 //! an earlier state never replaces a later one, whichever replica or command writes it.
 
+mod adoption;
 mod folder;
 mod idempotency;
 mod snapshot;
@@ -26,6 +27,7 @@ use crate::lock;
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 /// Takes the place of the wallet when a snapshot is encrypted. No wallet has this name.
 const BACKUP_SCOPE: &str = ".backups";
+const NO_FOLDER: &str = "there is no backup folder; name it";
 
 /// The cases in which a wallet's file is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,7 +45,8 @@ impl Storage {
     /// and repeat the call if it fails.
     ///
     /// Cancels every pending recovery, and moves every share to the highest of `master_keys`. Ends
-    /// with [`Self::thaw_all`], whose result it returns.
+    /// with [`Self::thaw_all`], whose result it returns. A wallet stays frozen if the folder lacks
+    /// some of its idempotency keys.
     ///
     /// # Errors
     /// [`ServerError::BackupMismatch`] for a file that is damaged or needs other keys, and
@@ -56,10 +59,11 @@ impl Storage {
     ) -> Result<(Self, ThawReport)> {
         // First, so that a wrong folder leaves no empty database on which a replica could start.
         let folder = BackupFolder::of(&database, secret.identity()?.public());
-        let folder = folder.ok_or(ServerError::Config("there is no backup folder; name it"))?;
+        let folder = folder.ok_or(ServerError::Config(NO_FOLDER))?;
         let files = folder.run(BackupFolder::wallets).await?;
 
         let storage = Self::open_without_rewrap(database, vault, secret, master_keys).await?;
+        storage.bind_first_folder().await?;
         for wallet in storage.wallets_and(files).await? {
             storage.restore_wallet(&folder, wallet).await?;
         }
@@ -76,31 +80,11 @@ impl Storage {
     /// # Errors
     /// [`ServerError::Config`] if [one disk](Database::allow_single_disk) holds every wallet,
     /// [`ServerError::BackupMismatch`] if a file is damaged or later than the database,
-    /// [`ServerError::BackupFolder`], or a failure of either database.
+    /// [`ServerError::BackupFolder`], or a failure of either database. Once the database has
+    /// wallets, a new folder is refused until [`Self::adopt_backup_folder`].
     pub async fn update_backup_folder(&self) -> Result<()> {
         self.claim_backup_folder().await?;
         self.back_up_all().await
-    }
-
-    /// Only a start may begin a new folder. For any other call, an empty one is not mounted.
-    pub(super) async fn claim_backup_folder(&self) -> Result<()> {
-        if !self.0.allows_single_disk && self.is_on_single_disk().await? {
-            return Err(ServerError::Config(
-                "one lost disk would lose every wallet; pass a folder on another file system to \
-                `Database::with_backup_folder`, or use PostgreSQL with a synchronous standby. If \
-                the wallets hold no real funds, call `Database::allow_single_disk`",
-            ));
-        }
-
-        let Some(folder) = &self.0.backups else { return Ok(()) };
-        folder.run(BackupFolder::claim).await
-    }
-
-    async fn is_on_single_disk(&self) -> Result<bool> {
-        match &self.0.backups {
-            Some(folder) => folder.run(BackupFolder::is_beside_database).await,
-            None => Ok(!self.has_synchronous_standby().await?),
-        }
     }
 
     pub(super) async fn back_up_all(&self) -> Result<()> {
@@ -226,7 +210,12 @@ impl Storage {
             let keys = storage.read_idempotency_keys(folder, &name, &snapshot)?;
             let present = Handle::current().block_on(WalletSnapshot::select(&storage, &name))?;
             let vacated = storage.vacated_prefixes(&name, &present, &snapshot);
-            snapshot.records.extend(keys);
+
+            // A payment whose key is forgotten could be made again, so only the operator may thaw.
+            if !keys.is_complete && snapshot.is_later_than(&present) {
+                snapshot.mark = snapshot.mark.beyond_log(true);
+            }
+            snapshot.records.extend(keys.records);
             Ok((snapshot, vacated))
         });
         let (snapshot, vacated) = read.await?;

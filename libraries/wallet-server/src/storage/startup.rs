@@ -22,6 +22,7 @@ const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS quorate_replicas (name BYTEA PRIMARY KEY, url BYTEA NOT NULL);
     CREATE TABLE IF NOT EXISTS quorate_master_keys (id BYTEA PRIMARY KEY, number BIGINT NOT NULL);
     CREATE TABLE IF NOT EXISTS quorate_current_key (id BIGINT PRIMARY KEY, key_id BYTEA NOT NULL);
+    CREATE TABLE IF NOT EXISTS quorate_backup_folder (id BIGINT PRIMARY KEY, value BYTEA NOT NULL);
     CREATE TABLE IF NOT EXISTS quorate_limits (counter BYTEA PRIMARY KEY, value BYTEA NOT NULL,
         window_ms BIGINT NOT NULL, ends_at_ms BIGINT NOT NULL)";
 
@@ -127,7 +128,7 @@ impl Storage {
         let backups = BackupFolder::of(&database, identity.public());
         let master_keys = master_keys.into_iter().map(|key| Ok((secret.key_id(&key)?, key)));
 
-        Ok(Self(Arc::new(StorageState {
+        let storage = Self(Arc::new(StorageState {
             master_keys: master_keys.collect::<Result<_>>()?,
             allows_single_disk: database.allows_single_disk,
             database: Pool::open(database, SCHEMA).await?,
@@ -135,7 +136,9 @@ impl Storage {
             backups,
             identity,
             secret,
-        })))
+        }));
+        storage.load_folder_id().await?;
+        Ok(storage)
     }
 
     fn binding(&self, vault_id: &[u8]) -> Vec<u8> {

@@ -128,17 +128,17 @@ async fn a_restore_from_the_backup_folder_keeps_replaced_limits(mut cluster: Clu
 }
 
 async fn an_outdated_backup_folder_ends_no_limit_early(mut cluster: Cluster) {
-    let _volume = Volume::attach(&mut cluster).await;
-    let on_first_folder = cluster.storages[0].clone();
-    start_reviewer(&on_first_folder, "ethereum:1", "2s").await;
-    start_reviewer(&on_first_folder, "ethereum:1", "1d").await;
+    let first = Volume::attach(&mut cluster).await;
+    start_reviewer(&cluster.storages[0], "ethereum:1", "2s").await;
+    start_reviewer(&cluster.storages[0], "ethereum:1", "1d").await;
 
     // The limit is configured again during an outage of the first folder, where it has ended.
     let _substitute = Volume::attach(&mut cluster).await;
     start_reviewer(&cluster.storages[0], "ethereum:1", "2s").await;
     tokio::time::sleep(Duration::from_millis(2100)).await;
 
-    let reviewer = start_reviewer(&on_first_folder, "ethereum:1", "1d").await;
+    first.adopt(&mut cluster, &[1]).await;
+    let reviewer = start_reviewer(&cluster.storages[0], "ethereum:1", "1d").await;
     let windows: Vec<_> = reviewer.limits().iter().map(|limit| &limit.window).collect();
     assert_eq!(windows, ["1d", "2s"]);
 }

@@ -3,6 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `server` | the server's public key |
+//! | `id` | the folder's random id, which the database stores too |
 //! | `NAME.wallet` | one wallet's encrypted snapshot |
 //! | `NAME.KEY_ID.idempotency` | the idempotency keys of the name's wallet with that key id |
 //! | `limits` | the configured and the replaced limits |
@@ -24,9 +25,15 @@ use tokio::sync::Semaphore;
 
 use crate::database::Database;
 use crate::error::{Result, ServerError};
+use crate::lock;
+use crate::storage::random;
+use crate::storage::vault::ID_BYTES;
 
 const SERVER_FILE: &str = "server";
+const ID_FILE: &str = "id";
 const WALLET_SUFFIX: &str = ".wallet";
+const ADOPT: &str =
+    "adopt this one with the command `adopt-backup-folder` or `Storage::adopt_backup_folder`";
 /// Far more than a wallet has, even with a thousand retired ones under its name.
 const MAX_FILE_BYTES: u64 = 64 << 20;
 /// Bounds the threads that a volume which hangs can occupy.
@@ -37,6 +44,8 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(30);
 pub(in crate::storage) struct BackupFolder {
     path: PathBuf,
     server: IdentityPublic,
+    /// The id that the database has for its folder. `None` until it has one.
+    expected_id: Mutex<Option<Vec<u8>>>,
     sqlite_file: Option<PathBuf>,
     jobs: Arc<Semaphore>,
     /// The wallets that the background task will copy. `None` while no such task runs.
@@ -49,7 +58,19 @@ impl BackupFolder {
         let path = database.backup_folder.clone()?;
         let jobs = Arc::new(Semaphore::new(MAX_JOBS));
         let sqlite_file = database.sqlite_file();
-        Some(Arc::new(Self { path, server, sqlite_file, jobs, waiting: Mutex::default() }))
+        Some(Arc::new(Self {
+            path,
+            server,
+            expected_id: Mutex::default(),
+            sqlite_file,
+            jobs,
+            waiting: Mutex::default(),
+        }))
+    }
+
+    /// From now on, refuses any folder at this path but the one with `id`.
+    pub(super) fn expect_id(&self, id: &[u8]) {
+        *lock(&self.expected_id) = Some(id.to_vec());
     }
 
     /// Runs `job` on a thread that may block, as every method that uses files does. A job that
@@ -78,13 +99,21 @@ impl BackupFolder {
         Ok(file_system_of(&self.path).map_err(self.failure(""))? == file_system_of(file)?)
     }
 
-    /// Marks the folder as this server's, unless it is marked already. Fails if it is another's.
-    pub(super) fn claim(&self) -> Result<()> {
+    /// Marks the folder as this server's, unless it is marked already, and returns its id. Fails if
+    /// it is another server's.
+    pub(super) fn claim(&self) -> Result<Vec<u8>> {
         let _lock = self.lock(SERVER_FILE)?;
         if self.read_file(SERVER_FILE)?.is_none() {
             self.replace_file(SERVER_FILE, SERVER_FILE, self.server.as_bytes())?;
         }
-        self.check_owner()
+        self.check_server()?;
+
+        if let Some(id) = self.read_file(ID_FILE)? {
+            return Ok(id);
+        }
+        let id = random::<ID_BYTES>()?.to_vec();
+        self.replace_file(ID_FILE, SERVER_FILE, &id)?;
+        Ok(id)
     }
 
     /// Lists the wallets that have a file.
@@ -150,10 +179,25 @@ impl BackupFolder {
         ServerError::BackupMismatch(format!("{} {problem}", self.path.join(name).display()))
     }
 
-    /// An empty mount point must not pass for the folder.
-    fn check_owner(&self) -> Result<()> {
-        let server = self.read_file(SERVER_FILE)?;
-        let server = server.ok_or_else(|| self.failure(SERVER_FILE)(ErrorKind::NotFound.into()))?;
+    /// A mount point must not pass for the folder, even if the server has once filled it.
+    pub(super) fn check_owner(&self) -> Result<()> {
+        self.check_server()?;
+
+        let expected = lock(&self.expected_id).clone();
+        if expected.is_some() && self.read_file(ID_FILE)? != expected {
+            return Err(ServerError::BackupMismatch(format!(
+                "{} is not this database's backup folder; mount that, or {ADOPT}",
+                self.path.display()
+            )));
+        }
+        Ok(())
+    }
+
+    fn check_server(&self) -> Result<()> {
+        let server = self.read_file(SERVER_FILE)?.ok_or_else(|| {
+            let problem = format!("not found; if the folder is new, {ADOPT}");
+            self.failure(SERVER_FILE)(io::Error::new(ErrorKind::NotFound, problem))
+        })?;
         if server != self.server.as_bytes() {
             return Err(ServerError::BackupMismatch(format!(
                 "{} is the backup folder of a server with another secret; use this server's own \

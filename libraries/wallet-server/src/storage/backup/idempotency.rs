@@ -29,6 +29,13 @@ struct IdempotencyFile {
     latest: Vec<u8>,
 }
 
+/// The idempotency keys that the folder has for one name.
+pub(super) struct RestoredKeys {
+    pub(super) records: Vec<RecordRow>,
+    /// False if a file is missing, or ends before the ledger's latest key.
+    pub(super) is_complete: bool,
+}
+
 pub(super) fn file_name(wallet: &str, key_id: impl std::fmt::Display) -> String {
     format!("{wallet}.{key_id}.idempotency")
 }
@@ -72,12 +79,14 @@ impl Storage {
         folder: &BackupFolder,
         wallet: &str,
         snapshot: &WalletSnapshot,
-    ) -> Result<Vec<RecordRow>> {
+    ) -> Result<RestoredKeys> {
         let secret = &self.0.secret;
         let mut records = Vec::new();
+        let mut is_complete = true;
         for file in self.idempotency_files(wallet, snapshot) {
             let Some(handle) = folder.open_for_appending(&file.name)? else {
                 tracing::warn!(file = file.name, "the backup folder lacks idempotency keys");
+                is_complete = false;
                 continue;
             };
             let length = handle.metadata().map_err(folder.failure(&file.name))?.len();
@@ -104,9 +113,10 @@ impl Storage {
             }
             if !has_latest {
                 tracing::warn!(file = file.name, "the backup folder may lack idempotency keys");
+                is_complete = false;
             }
         }
-        Ok(records)
+        Ok(RestoredKeys { records, is_complete })
     }
 
     /// Returns the prefixes of the idempotency keys in `present` whose wallet has been retired,
