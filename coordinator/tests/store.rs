@@ -164,6 +164,7 @@ suite! {
         a96_the_same_key_and_body_is_one_request_for_ever
         a96_the_same_key_with_another_body_is_a_conflict
         a_request_refused_by_a_freeze_can_be_resubmitted
+        a_raw_request_that_waits_for_a_delay_or_approvals_is_logged
         a_refused_step_leaves_nothing_behind
         every_transition_is_checked_against_the_state
         votes_decide_and_are_counted_once

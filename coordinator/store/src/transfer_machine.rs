@@ -125,6 +125,7 @@ pub use self::{
 pub(crate) use self::{
     closing::{PublishedObstacle, Stop},
     closing_answers::non_signing_detail,
+    payment_events::delay_end,
     progress::{EndedBy, Round},
     reports::latest_report_ms,
     rounds::ObserverRules,

@@ -79,6 +79,29 @@ pub(super) async fn a_request_refused_by_a_freeze_can_be_resubmitted(backend: &i
     assert_eq!((asked(0), asked(1), asked(2)), (2, 1, 1));
 }
 
+pub(super) async fn a_raw_request_that_waits_for_a_delay_or_approvals_is_logged(
+    backend: &impl Backend,
+) {
+    let store = backend.open();
+    let delay = |groups: usize| -> Judge {
+        Arc::new(move |_: &Case<'_>| {
+            let groups = vec![v1::GroupNeed::default(); groups];
+            let needs = v1::Needs { groups, not_before_ms: 60_000, expires_ms: 0 };
+            judgement(Decision::Wait(vec![reason("delay")], needs))
+        })
+    };
+    store.submit(new(0), delay(0), Reach::Sign, 1).await.expect("stored");
+    store.submit(new(1), wait(), Reach::Sign, 1).await.expect("stored");
+    for groups in [0, 0, 1, 1] {
+        store.decide(id(1), None, delay(groups), Reach::Sign, 2).await.expect("stored");
+    }
+
+    let events = store.events(0, 100).await.expect("read");
+    let waits = events.iter().filter(|row| row.detail.contains("1970-01-01T00:01:00Z"));
+    let waits = waits.map(|row| (row.kind.as_str(), row.detail.contains("groups")));
+    assert_eq!(Vec::from_iter(waits), [("submit", false), ("wait", false), ("wait", true)]);
+}
+
 pub(super) async fn a_refused_step_leaves_nothing_behind(backend: &impl Backend) {
     let store = backend.open();
     let twin = NewRequest { transaction: new(0).transaction, ..new(1) };

@@ -12,6 +12,8 @@ const MAX_VALUE: usize = 300;
 /// The distance from ASCII punctuation to its fullwidth form.
 const FULLWIDTH_OFFSET: u32 = 0xfee0;
 
+const DELAY_HEADLINE: &str = "Payment waits, and will be signed unless somebody rejects it";
+
 /// The members of an event's data that a message shows, with their labels.
 const LINES: [(&str, &str); 19] = [
     ("Amount", "amount_text"),
@@ -56,9 +58,24 @@ pub(super) fn message(kind: &EventType, data: &Map<String, Value>) -> Value {
     let link = data.get("console_url").and_then(Value::as_str);
     let link = link.map(|url| format!("<{url}|Open in the console>"));
 
-    let all = [kind.headline.to_owned()].into_iter().chain(warning).chain(lines).chain(link);
+    let is_only_delayed = data.contains_key("not_before") && !data.contains_key("groups");
+    let headline = if is_only_delayed { DELAY_HEADLINE } else { kind.headline };
+    let all = [headline.to_owned()].into_iter().chain(warning).chain(lines);
+    let all = all.chain(delay_lines(data)).chain(link);
     let text = all.collect::<Vec<_>>().join("\n");
     json!({ "text": text, "unfurl_links": false, "unfurl_media": false })
+}
+
+/// Returns the end of a delay, and the command that rejects the payment meanwhile.
+fn delay_lines(data: &Map<String, Value>) -> Vec<String> {
+    let text = |member: &str| data.get(member).and_then(Value::as_str);
+    let (Some(end), Some(id)) = (text("not_before"), text("retry_id").or_else(|| text("id")))
+    else {
+        return Vec::new();
+    };
+    // The colons of a time start no link.
+    let end = Vec::from_iter(end.splitn(3, ':').map(plain_text)).join(":");
+    vec![format!("Waits until: {end}"), format!("To stop it: quorate reject {}", plain_text(id))]
 }
 
 /// Returns a bounded, single-line text in which no receiver finds a mention, a link or markup.

@@ -34,8 +34,15 @@ const fn event_type(
 }
 
 const SUBMIT: &str = "submit";
+const VOID: &str = "payment-void";
 
-static EVENT_TYPES: [EventType; 29] = [
+/// The members that would tell a receiver that a transfer is unpaid. Only the coordinator signs an
+/// event, so that must never cause a refund or a second payment.
+const UNPAID_CLAIMS: [&str; 3] = ["state", "vouched_by", "next_step"];
+const UNVERIFIED_DETAIL: &str =
+    "The coordinator reports that it has ended. Get it by its idempotency key to verify that.";
+
+static EVENT_TYPES: [EventType; 28] = [
     event_type("request.needs_approval", SUBMIT, "Request needs approval", true),
     event_type(
         "transfer.needs_approval",
@@ -47,8 +54,12 @@ static EVENT_TYPES: [EventType; 29] = [
     event_type("transfer.sent", "payment-sent", "Transfer sent; not final yet", false),
     event_type("transfer.replaced", "payment-replaced", "Transfer has a new transaction", false),
     event_type("transfer.final", "payment-final", "Transfer paid", false),
-    event_type("transfer.failed", "payment-failed", "Transfer failed", true),
-    event_type("transfer.void", "payment-void", "Transfer void; it was never signed", true),
+    event_type(
+        "transfer.unverified",
+        VOID,
+        "Transfer reported as ended; verify that with the CLI before you act",
+        true,
+    ),
     event_type(
         "transfer.unknown",
         "payment-unknown",
@@ -98,7 +109,7 @@ static EVENT_TYPES: [EventType; 29] = [
 ];
 
 /// The members of an event's `data`, each with the detail of the audit entry that it comes from.
-const MEMBERS: [(&str, &str); 36] = [
+const MEMBERS: [(&str, &str); 37] = [
     ("idempotency_key", "key"),
     ("initiator", "initiator"),
     ("wallet", "wallet"),
@@ -124,6 +135,7 @@ const MEMBERS: [(&str, &str); 36] = [
     ("block", "block"),
     ("fee", "fee"),
     ("groups", "groups"),
+    ("not_before", "not_before"),
     ("retry_id", "retry"),
     ("movement_id", "movement"),
     ("row_id", "row"),
@@ -170,11 +182,16 @@ impl PaymentFormat {
         if ![Kind::REQUEST, Kind::DEPOSIT, Kind::ALERT].contains(&entry.kind) {
             return None;
         }
-        let event = entry.text("event")?;
+        let event = match entry.text("event")? {
+            "payment-failed" => VOID,
+            "wait" => SUBMIT,
+            event => event,
+        };
 
-        // A submission is an event only if it needs approval from some group.
+        // A raw request causes an event only if it waits for approvals or a delay.
         let groups = entry.details.get("groups").and_then(Value::as_array);
-        if event == SUBMIT && groups.is_none_or(Vec::is_empty) {
+        if event == SUBMIT && groups.is_none_or(Vec::is_empty) && entry.text("not_before").is_none()
+        {
             return None;
         }
         self.types.iter().copied().find(|kind| kind.audit_event == event)
@@ -183,7 +200,11 @@ impl PaymentFormat {
     /// Returns the request body for an entry, or `None` if this sink does not send the entry.
     pub(super) fn body(&self, origin: &Origin, record: &IndexedEntry) -> Option<String> {
         let kind = self.type_of(&record.entry)?;
-        let data = self.data(origin, record);
+        let mut data = self.data(origin, record);
+        if kind.audit_event == VOID {
+            data.retain(|member, _| !UNPAID_CLAIMS.contains(&member.as_str()));
+            data.insert("detail".to_owned(), UNVERIFIED_DETAIL.into());
+        }
         Some(printable(&if self.is_chat {
             chat::message(kind, &data)
         } else {

@@ -94,7 +94,7 @@ async fn payment_events_have_the_reference_and_verify_with_the_reference_library
     assert_eq!(
         types.join(" "),
         "request.needs_approval transfer.needs_approval transfer.signed transfer.sent \
-         transfer.replaced transfer.final transfer.failed transfer.void transfer.unknown"
+         transfer.replaced transfer.final transfer.unverified transfer.unverified transfer.unknown"
     );
     let id = hex::encode(TRANSFER);
     let data = json!({
@@ -165,6 +165,53 @@ async fn the_chat_message_for_a_retry_warns_and_names_the_request_to_approve() {
         (format!("Retry or ending to approve: {retry}"), format!("/requests/{retry}|"));
     for part in ["may already be paid", &id, &link] {
         assert!(message.contains(part), "no {part} in {message}");
+    }
+}
+
+#[tokio::test]
+async fn no_event_says_that_a_transfer_is_unpaid() {
+    for format in ["payments", "slack"] {
+        let (host, server) = (Host::new(), Server::start([], None).await);
+        for state in ["void", "failed"] {
+            let ended = entry(&format!("payment-{state}"))
+                .with("key", "wd-7")
+                .with("state", state)
+                .with("vouched_by", "nodes")
+                .with("reason", "It will never be paid.")
+                .with("next_step", "To pay, send a new transfer with a new idempotency key.");
+            host.log.append(ended);
+        }
+        host.log.flush().await.unwrap();
+        let settings = format!("format = '{format}'\nevents = ['transfer.unverified']");
+        caught_up(&host.hook(&server, &settings)).await;
+
+        let bodies = bodies(&server);
+        assert_eq!(bodies.len(), 2);
+        for body in bodies.iter().map(Value::to_string) {
+            assert!(body.contains("wd-7") && body.contains("verify"), "{body}");
+            for claim in ["void", "failed", "nodes", "never", "To pay"] {
+                assert!(!body.contains(claim), "{claim} in {body}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_chat_message_for_a_delay_has_its_end_and_the_command_that_rejects() {
+    let (host, server) = (Host::new(), Server::start([], None).await);
+    for event in ["payment-needs-approval", "submit", "wait"] {
+        host.log.append(entry(event).with("not_before", "2027-01-11T09:00:00Z"));
+    }
+    host.log.flush().await.unwrap();
+    caught_up(&host.hook(&server, "format = 'slack'")).await;
+
+    let bodies = bodies(&server);
+    assert_eq!(bodies.len(), 3);
+    let id = hex::encode(TRANSFER);
+    let end = format!("\nWaits until: 2027-01-11T09:00:00Z\nTo stop it: quorate reject {id}");
+    for body in &bodies {
+        let message = body["text"].as_str().unwrap();
+        assert!(message.starts_with("Payment waits") && message.ends_with(&end), "{message}");
     }
 }
 

@@ -4,6 +4,11 @@
 //! An attempt is *released* once its signature is stored. A *retry* is a request to try an unpaid
 //! transfer again, and needs approvals of its own.
 
+use quorate_policy::{
+    evaluate::{Code, Reason},
+    time::format_utc,
+};
+use quorate_proto::v1;
 use serde_json::{Value, json};
 
 use super::{Source, TransferRecord, TransferState, Transition, UnknownReason};
@@ -13,11 +18,23 @@ use crate::store::RequestId;
 /// audit log and to webhooks, and a relayer can change its report without end.
 pub(super) const MAX_REPORTED: u32 = 64;
 
+const NEEDS_APPROVAL: &str = "payment-needs-approval";
+
+/// Returns the end of the policy's delay or closed hours for which a request waits, as text.
+pub(crate) fn delay_end(reasons: &[v1::Reason], needs: &v1::Needs, now_ms: u64) -> Option<String> {
+    // Every request waits briefly for a risk gate, and people need not hear of that.
+    let is_delay = |reason: &v1::Reason| {
+        reason.code == Code::Delay.as_str() && !reason.message.starts_with(Reason::AWAITS_GATE)
+    };
+    let is_delayed = needs.not_before_ms > now_ms && reasons.iter().any(is_delay);
+    is_delayed.then(|| format_utc(needs.not_before_ms))
+}
+
 impl Transition {
     /// Logs the payment events between the state `before` and the current one. `signed` is an
     /// attempt that has just been released.
     pub(super) fn log_payment_events(&mut self, before: TransferState, signed: Option<RequestId>) {
-        self.log_missing_approvals(before);
+        self.log_wait(before);
         if let Some(attempt) = signed
             && !before.is_terminal()
         {
@@ -28,11 +45,21 @@ impl Transition {
         }
     }
 
-    /// Logs that the transfer or a retry has begun to wait for approvals.
-    fn log_missing_approvals(&mut self, before: TransferState) {
+    /// Logs that the transfer or a retry has begun to wait for approvals or a delay.
+    fn log_wait(&mut self, before: TransferState) {
+        let status = self.transfer.blocking_status();
+        let needs = status.needs.as_ref();
+        let not_before = needs.and_then(|needs| delay_end(&status.reasons, needs, self.now_ms));
+
         let groups = self.transfer.missing_approvals();
         if groups.is_empty() {
             self.transfer.progress.awaiting_approval = None;
+            // A delay protects only if people know of the transfer, so that they can reject it.
+            if not_before.is_some() && !self.transfer.progress.is_wait_logged {
+                self.transfer.progress.is_wait_logged = true;
+                let extra = json!({ "not_before": not_before });
+                self.log(NEEDS_APPROVAL, detail(&self.transfer, before, extra));
+            }
             return;
         }
 
@@ -48,8 +75,9 @@ impl Transition {
         let logged = self.transfer.progress.awaiting_approval.replace(awaited);
         if logged != Some(awaited) {
             let retry = retry.map(|id| hex::encode(id.as_bytes()));
-            let extra = json!({ "groups": groups, "retry": retry });
-            self.log("payment-needs-approval", detail(&self.transfer, before, extra));
+            self.transfer.progress.is_wait_logged = true;
+            let extra = json!({ "groups": groups, "retry": retry, "not_before": not_before });
+            self.log(NEEDS_APPROVAL, detail(&self.transfer, before, extra));
         }
     }
 

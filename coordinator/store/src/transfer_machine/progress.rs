@@ -40,6 +40,8 @@ pub struct TransferProgress {
 
     /// The request that lacks approvals, once that has been logged.
     pub(crate) awaiting_approval: Option<RequestId>,
+    /// Whether any wait for approvals or a delay has been logged.
+    pub(crate) is_wait_logged: bool,
     /// The number of its `transfer-report` events.
     pub(crate) report_events: u32,
     /// The number of its `payment-sent` and `payment-unknown` events that reports caused.

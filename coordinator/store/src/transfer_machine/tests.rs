@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::payload::MAX_ROUNDS;
+use quorate_policy::{evaluate::Reason, payload::MAX_ROUNDS};
 use quorate_proto::{cause::Cause, v1};
 
 use self::driver::{
@@ -202,6 +202,38 @@ fn a_retry_begins_a_round_but_does_not_prove_the_earlier_one_unpaid() {
     assert_eq!(retried.then(&[CANCEL, Close]).refusal, Some(TransitionError::NotClosable));
     let paid = retried.then(&[Report("included", 2), Attempt(2)]).transfer;
     assert_eq!((paid.state, paid.attempts.len()), (Included, 1));
+}
+
+#[test]
+fn a_delay_is_logged_once_but_not_the_wait_for_a_risk_gate() {
+    let wait = |driver: &Driver, message: &str, groups: Vec<v1::GroupNeed>| {
+        let mut driver = driver.clone();
+        let status = &mut driver.transfer.request.status;
+        status.needs = Some(v1::Needs { groups, not_before_ms: 900_000, expires_ms: 0 });
+        status.reasons = vec![v1::Reason {
+            code: "delay".into(),
+            message: message.into(),
+            ..Default::default()
+        }];
+        let applied = super::apply(driver.transfer, super::TransferEvent::RequestChanged, 1_000);
+        let transition = applied.unwrap();
+        let events = transition.writes.iter().filter_map(|write| match write {
+            super::StoreWrite::Log(entry) => Some(entry.detail["not_before"].to_string()),
+            _ => None,
+        });
+        let events = Vec::from_iter(events);
+        driver.transfer = transition.transfer;
+        (driver, events)
+    };
+    let end = [r#""1970-01-01T00:15:00Z""#];
+
+    let (screened, events) = wait(&Driver::after(&[]), Reason::AWAITS_GATE, Vec::new());
+    assert!(events.is_empty(), "{events:?}");
+    let (delayed, events) = wait(&screened, "a delay applies", Vec::new());
+    assert_eq!(events, end);
+    assert!(wait(&delayed, "a delay applies", Vec::new()).1.is_empty());
+    // Approvers must still hear that they are needed.
+    assert_eq!(wait(&delayed, "a delay applies", vec![v1::GroupNeed::default()]).1, end);
 }
 
 #[test]

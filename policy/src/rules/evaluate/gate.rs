@@ -17,6 +17,12 @@ use crate::rules::document::{Document, Gate};
 use crate::rules::gate::{SignedGateAnswer, question};
 use crate::rules::statement::SignedStatement;
 
+impl Reason {
+    /// The start of the message of a wait for the risk gate's answer, whose code is that of a delay.
+    #[doc(hidden)]
+    pub const AWAITS_GATE: &str = "waiting for the answer of risk gate";
+}
+
 /// The effect of the risk gate on a request that it has not refused.
 #[derive(Debug)]
 pub(super) enum GateOutcome {
@@ -67,10 +73,9 @@ pub(super) fn check<'d>(
             let until_ms = seen_ms.saturating_add(gate.timeout().as_ms());
             if facts.now_ms < until_ms {
                 let until = format_utc(until_ms);
-                let reason =
-                    Reason::new(Code::Delay, format!("waiting for the answer of risk gate {id}"))
-                        .rule(id)
-                        .remedy(format!("no answer by {until} counts as {silence}"));
+                let reason = Reason::new(Code::Delay, format!("{} {id}", Reason::AWAITS_GATE))
+                    .rule(id)
+                    .remedy(format!("no answer by {until} counts as {silence}"));
                 return GateOutcome::Until(until_ms, reason);
             }
             let timeout = gate.timeout();

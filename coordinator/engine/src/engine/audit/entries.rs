@@ -21,7 +21,7 @@ use crate::{
 /// Maps an event name to the kind of its audit entry.
 fn kind(event: &str) -> Kind {
     match event {
-        "submit" | "receipt" | "sign" | "cancel" | "expire" | "fail" => Kind::REQUEST,
+        "submit" | "wait" | "receipt" | "sign" | "cancel" | "expire" | "fail" => Kind::REQUEST,
         "vote" => Kind::APPROVAL,
         "approve" | "deny" => Kind::VERDICT,
         "reserve" | "give-back" | "keep" => Kind::BOOKING,
@@ -86,7 +86,7 @@ impl<'e> EntryBuilder<'e> {
 
         let store = self.store;
         Ok(match (event, row.request) {
-            ("submit" | "release", Some(id)) => match self.request(id).await? {
+            ("submit" | "wait" | "release", Some(id)) => match self.request(id).await? {
                 Some(record) => {
                     if event == "release" {
                         self.released.remove(id);
@@ -182,7 +182,7 @@ fn about_request(entry: AuditEntry, event: &str, record: &Record) -> AuditEntry 
     let status = &record.status;
     let entry = entry.actor(record.initiator.as_str()).with("wallet", status.wallet.as_str());
     match event {
-        "submit" => {
+        "submit" | "wait" => {
             let signed = SignedIntent::decode(&status.signed_intent).ok();
             let note = signed.as_ref().map(|signed| signed.intent().note.clone());
             entry

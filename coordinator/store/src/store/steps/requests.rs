@@ -25,7 +25,7 @@ use crate::{
     ids::{IdempotencyKey, TransferId},
     state::State,
     store::Decision,
-    transfer_machine::{describe_needs, is_being_closed, payload_of},
+    transfer_machine::{delay_end, describe_needs, is_being_closed, payload_of},
 };
 
 mod judging;
@@ -101,7 +101,7 @@ pub(in crate::store) fn submit(
         return Ok(refused(row.record, reasons.to_vec()));
     }
 
-    let detail = submission_detail(new, payload, decision);
+    let detail = submission_detail(new, payload, decision, now_ms);
     event_table::append(db, "submit", Some(new.id), &detail, now_ms)?;
     let mut written = match payload {
         Some(payload) => admission::insert(db, linked, &row.record, payload, amount_text)?,
@@ -158,19 +158,56 @@ const fn unchanged(record: Record) -> Decided {
 }
 
 /// Returns the details of the event `submit`.
-fn submission_detail(new: &NewRequest, payload: Option<&Payload>, decision: &Decision) -> Value {
+fn submission_detail(
+    new: &NewRequest,
+    payload: Option<&Payload>,
+    decision: &Decision,
+    now_ms: u64,
+) -> Value {
     let mut detail =
         json!({ "initiator": new.initiator, "wallet": new.wallet, "key": new.idempotency_key });
     match (payload, decision) {
         (Some(Payload::Transfer(_)), _) => add_detail(&mut detail, "payload", json!("transfer")),
         (Some(Payload::Attempt(_)), _) => add_detail(&mut detail, "payload", json!("attempt")),
         (Some(Payload::Retry(_)), _) => add_detail(&mut detail, "payload", json!("retry")),
-        (None, Decision::Wait(_, needs)) if !needs.groups.is_empty() => {
-            add_detail(&mut detail, "groups", json!(describe_needs(needs)));
-        }
+        (None, Decision::Wait(reasons, needs)) => add_wait(&mut detail, reasons, needs, now_ms),
         (None, _) => {}
     }
     detail
+}
+
+/// Adds the approvals and the delay for which a raw request waits. Sinks tell people of either.
+fn add_wait(detail: &mut Value, reasons: &[v1::Reason], needs: &v1::Needs, now_ms: u64) {
+    if !needs.groups.is_empty() {
+        add_detail(detail, "groups", json!(describe_needs(needs)));
+    }
+    if let Some(end) = delay_end(reasons, needs, now_ms) {
+        add_detail(detail, "not_before", json!(end));
+    }
+}
+
+/// Logs the event `wait` if a stored raw request begins to wait for approvals or a delay, for example
+/// after the risk gate's answer or a policy change. `record` does not have the decision yet.
+fn log_new_wait(
+    db: &dyn Database,
+    record: &Record,
+    decision: &Decision,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    let Decision::Wait(reasons, needs) = decision else { return Ok(()) };
+    let status = &record.status;
+    let earlier = status.needs.as_ref();
+    let lacked_approvals = earlier.is_some_and(|needs| !needs.groups.is_empty());
+    // The earlier delay counts even if it has just ended, as when closed hours follow it.
+    let was_delayed = earlier.is_some_and(|needs| delay_end(&status.reasons, needs, 0).is_some());
+    let is_newly_delayed = !was_delayed && delay_end(reasons, needs, now_ms).is_some();
+    if lacked_approvals || (needs.groups.is_empty() && !is_newly_delayed) {
+        return Ok(());
+    }
+
+    let mut detail = json!({ "key": status.idempotency_key });
+    add_wait(&mut detail, reasons, needs, now_ms);
+    event_table::append(db, "wait", Some(record.id), &detail, now_ms)
 }
 
 pub(super) fn decide(
@@ -202,6 +239,9 @@ pub(super) fn decide(
         view.has_reserved_attempt = transfers::is_reserved(db, TransferId::from_request(id))?;
     }
     let verdict = judging::evaluate(&view, judge, Some(&row.record), now_ms)?;
+    if payload.is_none() {
+        log_new_wait(db, &row.record, &verdict.judgement.decision, now_ms)?;
+    }
 
     let mut decided = judging::apply(&view, row, payload, verdict, reach, now_ms)?;
     decided.changed |= has_new_vote;

@@ -57,6 +57,8 @@ struct StoredProgress {
     relearnt_ms: u64,
     #[prost(bool, tag = "16")]
     is_unrepeated: bool,
+    #[prost(bool, tag = "17")]
+    is_wait_logged: bool,
 }
 
 #[derive(prost::Message)]
@@ -145,6 +147,7 @@ pub(crate) fn encode_progress(progress: &TransferProgress) -> Vec<u8> {
         received: progress.received.clone(),
         relearnt_ms: progress.relearnt_ms.unwrap_or(0),
         is_unrepeated: progress.is_unrepeated,
+        is_wait_logged: progress.is_wait_logged,
     };
     stored.encode_to_vec()
 }
@@ -168,6 +171,7 @@ pub(crate) fn decode_progress(column: Bytes) -> Result<TransferProgress, StoreEr
         relearnt_ms: decode_time(stored.relearnt_ms),
         is_unrepeated: stored.is_unrepeated,
         awaiting_approval: decode_id(&stored.awaiting_approval)?,
+        is_wait_logged: stored.is_wait_logged,
         report_events: stored.report_events,
         reported_payment_events: stored.reported_payment_events,
     })

@@ -74,6 +74,7 @@ fn each_fact_of_the_progress_keeps_its_stored_bytes() {
         (vec![number(15, 8)], TransferProgress { relearnt_ms: Some(8), ..empty() }),
         // Tag 16 takes two bytes.
         (vec![vec![0x80, 1, 1]], TransferProgress { is_unrepeated: true, ..empty() }),
+        (vec![vec![0x88, 1, 1]], TransferProgress { is_wait_logged: true, ..empty() }),
     ] {
         check_progress(&fields, &expected);
     }
