@@ -5,7 +5,9 @@ use std::path::Path;
 
 use cli::people;
 use quorate_client::{Client, Error, Fix, Options, ceremony};
+use quorate_coordinator::store::{KeyOrderRow, Store};
 use quorate_policy::{document::PolicyHash, governance::KeyOperation, statement::SignedStatement};
+use quorate_proto::v1::OrderStatus;
 use quorate_testkit::edit::EditText as _;
 
 use crate::{
@@ -148,4 +150,36 @@ async fn a_replaced_keys_statement_does_not_displace_that_of_the_new_key() {
     world.cluster.install_text(&world.cluster.made().sample, &second).await.expect("installed");
     submit(("carol", "new"), HOUR_MS, false).await;
     assert_eq!(submit(("alice", "alice"), HOUR_MS, true).await, "running");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_of_key_operations_is_complete_although_no_answer_holds_it() {
+    let (mut cluster, _dir) = start_cluster().await;
+    cluster.crash_coordinator().expect("it stops");
+    let path = cluster.layout().coordinator().join("coordinator.db");
+    let store = Store::open_sqlite(&path).expect("the store");
+
+    // An answer holds two of these, and its end falls between two with the same time.
+    for number in 1..=5_u8 {
+        let status = OrderStatus {
+            request_id: vec![number; 32].into(),
+            state: "cancelled".to_owned(),
+            lines: vec!["a".repeat(1 << 20)],
+            created_ms: number.min(3).into(),
+            ..OrderStatus::default()
+        };
+        store
+            .put_key_order(KeyOrderRow { request_id: [number; 32], status })
+            .await
+            .expect("stored");
+    }
+    drop(store);
+
+    cluster.start_coordinator().expect("it starts");
+    cluster.connected(3).await.expect("the nodes connect");
+    let operator = cluster.client("operator").await.expect("a client");
+    for (limit, expected) in [(0, &[5, 4, 3, 2, 1][..]), (3, &[5, 4, 3])] {
+        let orders = operator.orders(true, limit).await.expect("a list");
+        assert_eq!(Vec::from_iter(orders.iter().map(|order| order.request_id[0])), expected);
+    }
 }

@@ -28,6 +28,9 @@ use crate::{
     requests::PAUSES,
 };
 
+/// The most key operations that a coordinator lists.
+const MAX_LISTED: u32 = 1_000;
+
 /// The number of attempts that a drafted operation allows, so that a stuck attempt can be retried
 /// without new signatures.
 pub const ATTEMPTS: u32 = 4;
@@ -293,15 +296,29 @@ impl Client {
         Err(Error::unreachable(self.address(), "the status stream closed early"))
     }
 
-    /// Lists key operations, newest first. `ended` includes finished ones.
+    /// Lists key operations, newest first. `ended` includes finished ones. A `limit` of 0 means the
+    /// maximum, 1,000.
     ///
     /// # Errors
     /// As [`keys`](Self::keys).
     pub async fn orders(&self, ended: bool, limit: u32) -> Result<Vec<v1::OrderStatus>, Error> {
-        let query = v1::ListOrdersQuery { ended, limit };
-        self.call_operator(|mut api| async move { api.list_orders(query).await })
-            .await
-            .map(|list| list.orders)
+        let mut remaining = if limit == 0 { MAX_LISTED } else { limit.min(MAX_LISTED) };
+        let mut orders = Vec::new();
+        let mut cursor = Vec::new().into();
+
+        // Each page uses up a part of the limit, so the loop ends whatever the coordinator answers.
+        loop {
+            let query = v1::ListOrdersQuery { ended, limit: remaining, cursor };
+            let page =
+                self.call_operator(|mut api| async move { api.list_orders(query).await }).await?;
+            let count = u32::try_from(page.orders.len()).unwrap_or(u32::MAX);
+            remaining = remaining.saturating_sub(count);
+            orders.extend(page.orders);
+            if count == 0 || remaining == 0 || page.next_cursor.is_empty() {
+                return Ok(orders);
+            }
+            cursor = page.next_cursor;
+        }
     }
 
     /// Cancels the remaining attempts of a key operation. Sharings that are already certified stay

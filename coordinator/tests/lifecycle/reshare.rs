@@ -86,7 +86,7 @@ async fn a_key_operation_waits_only_for_its_quorum() {
     dry.dry_run = true;
     let status = world.submit(dry).await.expect("a look");
     assert_eq!((status.state.as_str(), status.missing.len()), ("waiting", 1));
-    let query = v1::ListOrdersQuery { ended: true, limit: 0 };
+    let query = v1::ListOrdersQuery { ended: true, ..Default::default() };
     let listed = world.operator().await.list_orders(query).await.expect("lists");
     assert!(listed.into_inner().orders.is_empty(), "a dry run keeps nothing");
 
@@ -218,7 +218,7 @@ async fn a_key_is_refreshed_on_schedule_without_approvers() {
     let now = world.key("hot").await;
     assert_eq!((now.refresh_every_ms, &now.public_key), (3_000, &key.public_key));
     assert_eq!(now.refresh_due_ms, now.since_ms + 3_000);
-    let query = v1::ListOrdersQuery { ended: true, limit: 0 };
+    let query = v1::ListOrdersQuery { ended: true, ..Default::default() };
     let orders =
         world.operator().await.list_orders(query).await.expect("lists").into_inner().orders;
     assert!(orders.iter().all(|order| order.kind == "scheduled" && order.statements.is_empty()));

@@ -1,9 +1,9 @@
 //! The functions behind gRPC, the HTTP API and the console.
 
-use std::sync::Arc;
+use std::{cmp::Reverse, sync::Arc};
 
 use futures_util::future::BoxFuture;
-use prost::bytes::Bytes;
+use prost::{Message as _, bytes::Bytes};
 use quorate_coordinator_store::store::{
     EventRow, RequestId,
     lists::{Page, Query},
@@ -306,11 +306,33 @@ impl ApproverCalls {
         self.api.watcher()
     }
 
-    /// Lists key operations, newest first. A limit of 0 means the maximum.
+    /// Returns a page of key operations, newest first. A limit of 0 means the maximum.
+    ///
+    /// The page has at most `max_bytes`, unless its first operation alone has more.
     #[must_use]
-    pub fn orders(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
-        self.api.engine.key_lifecycle.list_operations(ended, limit)
+    pub fn orders(&self, query: &v1::ListOrdersQuery, max_bytes: usize) -> v1::OrderList {
+        let mut orders = self.api.engine.key_lifecycle.list_operations(query.ended);
+        orders.retain(|order| query.cursor.is_empty() || order_cursor(order) <= query.cursor);
+        orders.sort_by_cached_key(|order| Reverse(order_cursor(order)));
+
+        let mut page = v1::OrderList::default();
+        let mut bytes = 0_usize;
+        for order in orders {
+            bytes = bytes.saturating_add(order.encoded_len());
+            let is_full = bytes > max_bytes || u32::try_from(page.orders.len()) == Ok(query.limit);
+            if is_full && !page.orders.is_empty() {
+                page.next_cursor = order_cursor(&order);
+                break;
+            }
+            page.orders.push(order);
+        }
+        page
     }
+}
+
+/// Returns the cursor of the page that starts with this operation. Cursors sort by time, then by id.
+fn order_cursor(order: &v1::OrderStatus) -> Bytes {
+    [&order.created_ms.to_be_bytes()[..], &order.request_id].concat().into()
 }
 
 /// The calls available only to operators.

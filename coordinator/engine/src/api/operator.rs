@@ -7,7 +7,6 @@ use futures_util::{
     StreamExt as _,
     stream::{self, BoxStream},
 };
-use prost::Message as _;
 use quorate_proto::v1::{self, Failure, operator_server::Operator};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -103,15 +102,7 @@ impl Operator for Api {
         request: Request<v1::ListOrdersQuery>,
     ) -> Result<Response<v1::OrderList>, Status> {
         let calls = self.approver(request.extensions())?;
-        let query = request.into_inner();
-        let mut orders = calls.orders(query.ended, query.limit);
-
-        let mut bytes = 0_usize;
-        orders.retain(|order| {
-            bytes = bytes.saturating_add(order.encoded_len());
-            bytes <= LIST_BYTES
-        });
-        Ok(Response::new(v1::OrderList { orders }))
+        Ok(Response::new(calls.orders(request.get_ref(), LIST_BYTES)))
     }
 
     async fn cancel_order(

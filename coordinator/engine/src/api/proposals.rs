@@ -83,7 +83,7 @@ impl Calls {
     #[must_use]
     pub fn waiting_without_proposals(&self) -> Vec<v1::WaitingItem> {
         let engine = &self.api.engine;
-        let operations = engine.key_lifecycle.list_operations(false, 0).into_iter();
+        let operations = engine.key_lifecycle.list_operations(false).into_iter();
         let operations = operations.filter(|status| status.is(OperationState::Waiting));
         let mut changes = engine.governance.delayed_changes();
         changes.extend(operations.map(describe_operation));

@@ -218,13 +218,12 @@ impl KeyLifecycle {
         Ok(entry.status.subscribe())
     }
 
-    /// Lists operations, newest first.
-    pub(crate) fn list_operations(&self, include_ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
-        let limit = if limit == 0 { MAX_LISTED } else { limit.min(MAX_LISTED) };
+    /// Lists the latest [`MAX_LISTED`] operations, newest first.
+    pub(crate) fn list_operations(&self, include_ended: bool) -> Vec<v1::OrderStatus> {
         let mut all: Vec<v1::OrderStatus> = self.operations.statuses().into_values().collect();
         all.retain(|status| include_ended || !is_final(status));
         all.sort_by_key(|status| core::cmp::Reverse(status.created_ms));
-        all.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
+        all.truncate(usize::try_from(MAX_LISTED).unwrap_or(usize::MAX));
         all
     }
 

@@ -1,8 +1,6 @@
 //! Key operations (`orders` in the API): reshare, retire, export.
 
-use core::cmp::Reverse;
-
-use prost::{Message as _, bytes::Bytes};
+use prost::bytes::Bytes;
 use quorate_coordinator_engine::api::{LIST_BYTES, is_final};
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
@@ -131,29 +129,18 @@ async fn explain(call: Call, body: SignedStatements) -> Result<Order, Problem> {
     submit_statements(call, body, true).await
 }
 
-/// Returns the cursor of an operation. Cursors sort by time, then by id.
-fn position(order: &wire::OrderStatus) -> Vec<u8> {
-    [&order.created_ms.to_be_bytes()[..], &order.request_id].concat()
-}
-
 async fn list(call: Call) -> Result<OrderPage, Problem> {
-    let first = call.cursor(|bytes| <[u8; 40]>::try_from(bytes).ok())?;
-    let length = call.page_length()?;
-    let mut orders = call.calls.operator()?.into_approver().orders(true, 0);
-    orders.retain(|order| first.is_none_or(|first| position(order)[..] <= first[..]));
-    orders.sort_by_cached_key(|order| Reverse(position(order)));
-
-    let mut page = OrderPage { items: Vec::new(), next_cursor: None };
-    let mut bytes_left = LIST_BYTES / 2;
-    for order in orders {
-        if page.items.len() == length || bytes_left == 0 {
-            page.next_cursor = Some(hex::encode(position(&order)));
-            break;
-        }
-        bytes_left = bytes_left.saturating_sub(order.encoded_len());
-        page.items.push(order.into());
-    }
-    Ok(page)
+    let cursor = call.cursor(|bytes| <[u8; 40]>::try_from(bytes).ok())?;
+    let query = wire::ListOrdersQuery {
+        ended: true,
+        limit: call.limit()?,
+        cursor: cursor.map(|cursor| Bytes::copy_from_slice(&cursor)).unwrap_or_default(),
+    };
+    let page = call.calls.operator()?.into_approver().orders(&query, LIST_BYTES / 2);
+    Ok(OrderPage {
+        items: page.orders.into_iter().map(Order::from).collect(),
+        next_cursor: present(hex::encode(page.next_cursor)),
+    })
 }
 
 async fn status(call: Call) -> Result<Order, Problem> {
