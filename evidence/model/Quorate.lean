@@ -1,4 +1,5 @@
 import Quorate.Cluster.Conflict
+import Quorate.Cluster.Lists
 import Quorate.Cluster.Spending
 import Quorate.Examples
 import Quorate.Theorems

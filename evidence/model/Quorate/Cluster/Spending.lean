@@ -80,10 +80,12 @@ def Divided (c : Setting) (reserved : Nat → Nat) (r m : Nat) (excused : List N
     c.holder i && (c.malicious i || i ∈ excused || c.share r m ≤ reserved i)
 
 /-- An honest signer has seen a division in the proofs, or has done its part in one with the other signers. -/
+def DoesPart (c : Setting) (reserved : Nat → Nat) (r : Nat) (signers : List Nat) (i : Nat) : Prop :=
+  ∃ m, c.Divided reserved r m [] ∨ c.Divided reserved r m signers ∧ (c.holder i → c.share r m ≤ reserved i)
+
 theorem signer_divides (ok : c.valid H) (signed : ⟨i, r, time, .sign signers proofs⟩ ∈ H)
     (pos : c.amount r ≠ 0) (period : lo ≤ time - proofAge ∧ time ≤ hi) :
-    ∃ m, c.Divided (c.peak · r lo hi H) r m [] ∨
-      c.Divided (c.peak · r lo hi H) r m signers ∧ (c.holder i → c.share r m ≤ c.peak i r lo hi H) := by
+    c.DoesPart (c.peak · r lo hi H) r signers i := by
   obtain ⟨later, past, split⟩ := List.append_of_mem signed
   have rule := valid_at (split ▸ ok)
   simp only [accepts, Bool.and_eq_true, decide_eq_true_eq] at rule
@@ -118,30 +120,28 @@ theorem signer_divides (ok : c.valid H) (signed : ⟨i, r, time, .sign signers p
     clear theirs known; grind
 
 /-- Every honest signer has reserved at least the quota share of the one that counted the most holders. -/
-theorem signed_divided (ok : c.valid H) (signed : c.Signed H r time) (pos : c.amount r ≠ 0)
-    (few : count c.nodes c.malicious < c.threshold r) (period : lo ≤ time - nonceAge - proofAge ∧ time ≤ hi) :
-    ∃ m, c.Divided (c.peak · r lo hi H) r m [] := by
-  obtain ⟨signers, enough, shares⟩ := signed
+theorem divided_of_parts {reserved : Nat → Nat} (few : count c.nodes c.malicious < c.threshold r)
+    (enough : c.threshold r ≤ count c.nodes (· ∈ signers))
+    (parts : ∀ i ∈ signers, ¬ c.malicious i → c.DoesPart reserved r signers i) :
+    ∃ m, c.Divided reserved r m [] := by
   refine Classical.byContradiction fun undivided => ?_
   have each i (signer : i ∈ signers) (honest : ¬ c.malicious i) :
-      ∃ m, c.Divided (c.peak · r lo hi H) r m signers ∧ (c.holder i → c.share r m ≤ c.peak i r lo hi H) := by
-    obtain ⟨_, _, mem, _, _⟩ := shares i signer honest
-    obtain ⟨m, h⟩ := signer_divides (lo := lo) (hi := hi) ok mem pos (by omega)
-    exact ⟨m, h.resolve_left fun h => undivided ⟨m, h⟩⟩
+      ∃ m, c.Divided reserved r m signers ∧ (c.holder i → c.share r m ≤ reserved i) :=
+    (parts i signer honest).imp fun m h => h.resolve_left fun h => undivided ⟨m, h⟩
   -- Otherwise some signer has reserved less, so it counted more holders still.
-  have larger m (h : c.Divided (c.peak · r lo hi H) r m signers) :
-      ∃ k, m < k ∧ c.Divided (c.peak · r lo hi H) r k signers := by
+  have larger m (h : c.Divided reserved r m signers) :
+      ∃ k, m < k ∧ c.Divided reserved r k signers := by
     obtain ⟨j, -, counted, short⟩ := exists_of_count_lt
       (Nat.lt_of_lt_of_le (Nat.not_le.1 fun all => undivided ⟨m, h.1, all⟩) h.2)
     obtain ⟨holder, honest, signer, less⟩ :
-        c.holder j ∧ ¬ c.malicious j ∧ j ∈ signers ∧ ¬ c.share r m ≤ c.peak j r lo hi H := by
-      clear each shares undivided; grind
+        c.holder j ∧ ¬ c.malicious j ∧ j ∈ signers ∧ ¬ c.share r m ≤ reserved j := by
+      clear each parts undivided; grind
     obtain ⟨k, divided, reserved⟩ := each j signer honest
     have := mem_sizes.1 h.1; have := mem_sizes.1 divided.1
     have : 0 < c.higherThreshold r := by unfold higherThreshold; omega
     refine ⟨k, Nat.not_le.1 fun _ => less ((share_le (by omega)).2 ?_), divided⟩
     exact Nat.le_trans ((share_le (by omega)).1 (reserved holder)) (Nat.mul_le_mul_left _ (by omega))
-  have unbounded n : ∃ m, n ≤ m ∧ c.Divided (c.peak · r lo hi H) r m signers := by
+  have unbounded n : ∃ m, n ≤ m ∧ c.Divided reserved r m signers := by
     induction n with
     | zero =>
       obtain ⟨s, -, signer, honest⟩ := exists_of_count_lt (Nat.lt_of_lt_of_le few enough)
@@ -151,6 +151,14 @@ theorem signed_divided (ok : c.valid H) (signed : c.Signed H r time) (pos : c.am
       exact (larger m h).imp fun k h => ⟨by omega, h.2⟩
   obtain ⟨m, _, h⟩ := unbounded (c.holders + 1)
   have := mem_sizes.1 h.1; omega
+
+theorem signed_divided (ok : c.valid H) (signed : c.Signed H r time) (pos : c.amount r ≠ 0)
+    (few : count c.nodes c.malicious < c.threshold r) (period : lo ≤ time - nonceAge - proofAge ∧ time ≤ hi) :
+    ∃ m, c.Divided (c.peak · r lo hi H) r m [] := by
+  obtain ⟨signers, enough, shares⟩ := signed
+  refine divided_of_parts few enough fun i signer honest => ?_
+  obtain ⟨_, _, mem, _, _⟩ := shares i signer honest
+  exact signer_divides ok mem pos (by omega)
 
 def honestHolder (c : Setting) (i : Nat) : Bool := c.holder i && !c.malicious i
 
@@ -191,6 +199,35 @@ structure Spending (c : Setting) (t : Nat) (paid : Nat → Bool) : Prop where
 
 def total (c : Setting) (paid : Nat → Bool) : Nat := sum c.requests fun r => if paid r then c.amount r else 0
 
+/-- If every request is divided and every honest holder stays within its quota, the limit holds. -/
+theorem total_le_limit {reserved : Nat → Nat → Nat} (few : count c.nodes c.malicious < t)
+    (enough : t ≤ c.holders ∧ c.holders ≤ 32) (keys : ∀ r, paid r → t ≤ c.threshold r)
+    (divided : ∀ r, paid r → c.amount r ≠ 0 → ∃ m, c.Divided (reserved · r) r m [])
+    (quota : ∀ i, c.honestHolder i →
+      (sum c.requests fun r => if paid r then reserved i r else 0) ≤ part c.limit c.holders) :
+    c.total paid ≤ c.limit := by
+  have each r (h : paid r) : count c.nodes c.honestHolder * part (c.amount r) c.holders
+      ≤ sum c.nodes fun i => if c.honestHolder i then reserved i r else 0 := by
+    by_cases zero : c.amount r = 0
+    · simp [zero, part]
+    obtain ⟨m, divided⟩ := divided r h zero
+    have := keys r h
+    exact covered divided (by unfold higherThreshold; omega)
+  have all := calc count c.nodes c.honestHolder * part (c.total paid) c.holders
+    _ ≤ sum c.requests fun r => sum c.nodes fun i =>
+        if paid r then if c.honestHolder i then reserved i r else 0 else 0 := by
+      rw [Nat.mul_comm, part, total, sum_mul, sum_mul]
+      exact sum_le fun r _ => by by_cases h : paid r <;> simp [h]; rw [Nat.mul_comm]; exact each r h
+    _ ≤ count c.nodes c.honestHolder * part c.limit c.holders := by
+      rw [sum_comm, count, sum_mul]
+      refine sum_le fun i _ => ?_
+      cases honest : c.honestHolder i <;> simp [sum_zero]
+      exact quota i honest
+  have : c.holders ≤ count c.nodes c.honestHolder + count c.nodes c.malicious := by
+    simp only [holders, count, sum_add, honestHolder]; exact sum_le (by clear each all divided quota keys; grind)
+  exact Nat.le_of_mul_le_mul_right (Nat.le_of_mul_le_mul_left all (by omega))
+    (Nat.div_pos (by unfold perUnit; omega) (by omega))
+
 /-- No coordinator gets more than the limit signed, even with `t - 1` malicious nodes. -/
 theorem spending_bound (h : c.Spending t paid) : c.total paid ≤ c.limit := by
   obtain ⟨few, enough, keys, H, start, ok, signed⟩ := h
@@ -200,29 +237,11 @@ theorem spending_bound (h : c.Spending t paid) : c.total paid ≤ c.limit := by
     obtain ⟨s, node, signer, honest⟩ := exists_of_count_lt (Nat.lt_of_lt_of_le few (Nat.le_trans (keys r h) threshold))
     obtain ⟨_, _, mem, -⟩ := shares s (of_decide_eq_true signer) honest
     exact signed_unrefunded ok mem node honest
-  have each r (h : paid r) : count c.nodes c.honestHolder * part (c.amount r) c.holders
-      ≤ sum c.nodes fun i => if c.honestHolder i then c.peak i r lo (lo + c.window) H else 0 := by
-    by_cases zero : c.amount r = 0
-    · simp [zero, part]
-    obtain ⟨time, signed, _, _⟩ := signed r h
-    have := keys r h
-    obtain ⟨m, divided⟩ := signed_divided (lo := lo) (hi := lo + c.window) ok signed zero (by omega)
-      (by simp only [lo, nonceAge, proofAge]; omega)
-    exact covered divided (by unfold higherThreshold; omega)
-  have all := calc count c.nodes c.honestHolder * part (c.total paid) c.holders
-    _ ≤ sum c.requests fun r => sum c.nodes fun i =>
-        if paid r then if c.honestHolder i then c.peak i r lo (lo + c.window) H else 0 else 0 := by
-      rw [Nat.mul_comm, part, total, sum_mul, sum_mul]
-      exact sum_le fun r _ => by by_cases h : paid r <;> simp [h]; rw [Nat.mul_comm]; exact each r h
-    _ ≤ count c.nodes c.honestHolder * part c.limit c.holders := by
-      rw [sum_comm, count, sum_mul]
-      refine sum_le fun i _ => ?_
-      cases c.honestHolder i <;> simp [sum_zero]
-      exact within_quota ok kept (Nat.le_refl _)
-  have : c.holders ≤ count c.nodes c.honestHolder + count c.nodes c.malicious := by
-    simp only [holders, count, sum_add, honestHolder]; exact sum_le (by clear each all kept signed keys; grind)
-  exact Nat.le_of_mul_le_mul_right (Nat.le_of_mul_le_mul_left all (by omega))
-    (Nat.div_pos (by unfold perUnit; omega) (by omega))
+  refine total_le_limit (reserved := fun i r => c.peak i r lo (lo + c.window) H) few enough keys
+    (fun r h pos => ?_) fun i _ => within_quota ok kept (Nat.le_refl _)
+  obtain ⟨time, signed, _, _⟩ := signed r h
+  have := keys r h
+  exact signed_divided ok signed pos (by omega) (by simp only [lo, nonceAge, proofAge]; omega)
 
 /-- A 2-of-3 cluster in which node 2 is malicious, with two requests of one amount and a limit of 6. -/
 def twoOfThree (amount : Nat) : Setting :=
