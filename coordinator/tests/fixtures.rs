@@ -28,7 +28,7 @@ pub(crate) fn policy_head(
 ) -> String {
     let min = people.iter().filter(|(_, group)| *group == "security").count();
     format!(
-        r#"schema = 4
+        r#"schema = 5
 policy_id = "main"
 version = 1
 cluster_id = "{CLUSTER}"

@@ -147,7 +147,7 @@ states! {
 }
 
 states! {
-    /// The stage of a restored or joining node.
+    /// The stage of a node that waits for others.
     enum RecoveryStage for RecoveryWait.stage {
         /// The node waits until its policy is confirmed as current.
         Governance = "governance",
@@ -155,6 +155,8 @@ states! {
         Sharing = "sharing",
         /// The node copies the earlier idempotency keys.
         IdempotencyKeys = "idempotency_keys",
+        /// The node waits for the members of a replaced list of quota holders.
+        QuotaHolders = "quota_holders",
     }
 }
 
@@ -177,7 +179,7 @@ mod tests {
         );
         assert_eq!(names(&ShareState::ALL), "pending active lost left retired exported conflict");
         assert_eq!(names(&PairSetupState::ALL), "prepared active rekeying stopped poisoned");
-        assert_eq!(names(&RecoveryStage::ALL), "governance sharing idempotency_keys");
+        assert_eq!(names(&RecoveryStage::ALL), "governance sharing idempotency_keys quota_holders");
         assert_eq!(
             names(&KeyStatus::ALL),
             "running pending active aborted retired exported conflict"

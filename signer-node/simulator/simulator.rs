@@ -246,3 +246,14 @@ fn every_broken_rule_is_found() {
         });
     }
 }
+
+/// Returns every subset of these nodes.
+pub(crate) fn subsets(nodes: &[usize]) -> Vec<Vec<usize>> {
+    let mut subsets = vec![Vec::new()];
+    for node in nodes {
+        let larger =
+            Vec::from_iter(subsets.iter().map(|subset| [subset.as_slice(), &[*node]].concat()));
+        subsets.extend(larger);
+    }
+    subsets
+}

@@ -27,7 +27,7 @@ use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::records::{GovernanceRecord, Origin, RecordId, Role};
+use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, Origin, RecordId, Role};
 use quorate_proto::link::NonSigningCommitment;
 use quorate_proto::non_signing::NonSigningSubject;
 use quorate_proto::v1;
@@ -257,6 +257,29 @@ impl StateNode {
             self.commit(rows);
             self.state.apply_decision(decision);
         }
+    }
+
+    /// Returns the node's attestation, without the signature that the engine verifies.
+    pub(crate) fn attestation(&self, now: Now) -> GovernanceAttestation {
+        let entries = self.state.governance.book().attestation(&now.into());
+        GovernanceAttestation {
+            node: self.number(),
+            said_ms: now.wall_ms,
+            entries,
+            signature: [0; 64],
+        }
+    }
+
+    /// Receives attestations without their records, and closes the lists that they allow it to.
+    pub(crate) fn receive_attestations(
+        &mut self,
+        attestations: &[GovernanceAttestation],
+        now: Now,
+    ) {
+        let attestations = attestations.iter().cloned().collect();
+        self.state.governance.merge_attestations(attestations, Role::Node, now);
+        let closings = self.state.close_holder_lists(now);
+        self.commit(closings);
     }
 
     /// Evaluates a signed policy and applies the decision, which it returns.

@@ -6,6 +6,7 @@ mod budgets;
 mod chain;
 mod closing;
 mod cluster;
+mod holders;
 mod members;
 mod requests;
 pub(super) mod rule;

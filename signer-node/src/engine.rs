@@ -268,6 +268,7 @@ impl Engine {
         self.0.recovery.advance().await?;
         self.0.governance.reconcile_retirements().await?;
         self.0.replication.compare_records();
+        self.0.governance.close_holder_lists().await?;
         self.0.idempotency.sync().await?;
         self.0.reservations.archive_finished_requests().await
     }
@@ -287,7 +288,8 @@ impl Engine {
     /// Describes what this node waits for after a restore or after joining.
     #[must_use]
     pub fn recovery_waits(&self) -> Vec<RecoveryWait> {
-        self.0.recovery.waits()
+        let waits = self.0.recovery.waits();
+        if waits.is_empty() { Vec::from_iter(self.0.recovery.wait_for_holders()) } else { waits }
     }
 
     /// The automatic backup's access to this node, if one is configured.

@@ -34,7 +34,7 @@ fn policy(kinds: &str) -> String {
     let key = |seed| hex::encode(SigningKey::from_bytes(&[seed; 32]).verifying_key().as_bytes());
     let quorum = r#"quorum = [{ group = "desk", min = 1 }]"#;
     format!(
-        r#"schema = 4
+        r#"schema = 5
 policy_id = "p"
 version = 1
 cluster_id = "c"

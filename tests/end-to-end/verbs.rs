@@ -472,7 +472,7 @@ fn lint_warns_of_an_old_schema_and_notes_a_sole_group() {
         expect_exit(&quorate(&dir, &["policy", "lint", "--strict", "draft.toml"]), 0)
     };
 
-    let old = generated.edit("schema = 4", "schema = 3").edit("\nacknowledgements", "\n#");
+    let old = generated.edit("schema = 5", "schema = 3").edit("\nacknowledgements", "\n#");
     std::fs::write(dir.join("old.toml"), old).expect("written");
     let said = expect_exit(&quorate(&dir, &["policy", "lint", "--strict", "old.toml"]), 11);
     assert!(said.contains("quorate policy upgrade"), "{said}");

@@ -36,7 +36,7 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
     forbidden signature.
     """
     lines = [
-        "schema = 4",
+        "schema = 5",
         'policy_id = "treasury"',
         f"version = {policy.version + 1}",
         f'cluster_id = "{cluster.id}"',

@@ -406,9 +406,9 @@ mod tests {
     #[test]
     fn generated_policies_have_the_newest_schema() {
         let text = sample(vec![]).render();
-        assert!(text.contains("\nschema = 4\n"), "{text}");
+        assert!(text.contains("\nschema = 5\n"), "{text}");
 
-        let newer = text.replace("schema = 4", "schema = 5");
+        let newer = text.replace("schema = 5", "schema = 6");
         assert!(Document::parse(newer.as_bytes()).is_err(), "write the newest schema");
     }
 

@@ -15,6 +15,7 @@ use quorate_core::{
     keys::PublicKeyPackage,
     roster::Roster,
 };
+use quorate_policy::document::Document;
 use quorate_proto::{
     v1::node_frame,
     versions::{TooFarApart, Versions},
@@ -69,6 +70,8 @@ pub struct Links {
     incompatible: RwLock<BTreeMap<u16, TooFarApart>>,
     /// Nodes that the policy in force has retired.
     retired: RwLock<BTreeSet<u16>>,
+    /// Nodes that the policy in force does not let sign.
+    non_signers: RwLock<BTreeSet<u16>>,
     restarts: Restarts,
     reports: mpsc::Sender<LinkEvent>,
     /// Limits concurrent handshakes, and so the resources that unauthenticated peers can hold.
@@ -93,6 +96,7 @@ impl Links {
             live: RwLock::default(),
             incompatible: RwLock::default(),
             retired: RwLock::default(),
+            non_signers: RwLock::default(),
             reports,
             handshakes,
         };
@@ -139,6 +143,11 @@ impl Links {
         self.retired.read().contains(&index)
     }
 
+    /// Returns whether the policy in force lets a node sign.
+    pub(crate) fn may_sign(&self, index: u16) -> bool {
+        !self.non_signers.read().contains(&index)
+    }
+
     /// Returns whether a node without an open link has only just lost it.
     pub(crate) fn may_be_restarting(&self, index: u16) -> bool {
         // A closed link is removed a moment later, which starts the grace period.
@@ -150,8 +159,12 @@ impl Links {
         self.restarts.lost_ms(index)
     }
 
-    /// Sets the retired nodes and ends their links.
-    pub(crate) fn set_retired(&self, nodes: &BTreeSet<u16>) {
+    /// Takes the signers and the retired nodes from a policy, and ends the links of the latter.
+    pub(crate) fn follow_policy(&self, document: &Document) {
+        let all = self.roster.by_index().map(|(index, _)| index.get());
+        *self.non_signers.write() = all.filter(|node| !document.may_sign(*node)).collect();
+
+        let nodes = document.retired_nodes();
         self.retired.write().clone_from(nodes);
         for link in nodes.iter().filter_map(|index| self.get(*index)) {
             link.close();

@@ -42,7 +42,7 @@ struct Payouts {
 impl Payouts {
     /// Starts three nodes, of which a majority acknowledges transfers.
     async fn new() -> Self {
-        Self::start(3, "[ledger]\nacknowledgements = \"majority\"").await
+        Self::start(3, "acknowledgements = \"majority\"\n").await
     }
 
     async fn start(nodes: u16, ledger: &str) -> Self {
@@ -52,9 +52,9 @@ impl Payouts {
             .map(|name| hex::encode(person_key(name).verifying_key().to_bytes()));
         let tables = format!(
             "[[relayer]]\nid = \"relayer\"\nkey = \"{relayer}\"\nwallets = [\"hot\"]\nobservers = 1\n\
-             [[observer]]\nid = \"observer\"\nkey = \"{observer}\"\n{ledger}"
+             [[observer]]\nid = \"observer\"\nkey = \"{observer}\"\n"
         );
-        world.install_policy(&key, &tables).await;
+        world.install_policy_with(&key, &(world.ledger() + ledger), &tables).await;
         Self { world, key }
     }
 

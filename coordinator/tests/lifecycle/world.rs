@@ -400,7 +400,13 @@ impl World {
 
     /// A policy with a wallet on this Ed25519 key; `more` are more lines of the wallet.
     pub(crate) async fn install_policy(&mut self, key: &v1::KeyInfo, more: &str) {
-        self.install_policy_with(key, "", more).await;
+        self.install_policy_with(key, &self.ledger(), more).await;
+    }
+
+    /// Returns the table `[ledger]`, with every node as a quota holder.
+    pub(crate) fn ledger(&self) -> String {
+        let nodes = Vec::from_iter(self.file.nodes.iter().map(|node| node.index));
+        format!("[ledger]\nnodes = {nodes:?}\n")
     }
 
     /// Like [`Self::install_policy`], with the `top`-level keys and tables given.

@@ -369,7 +369,8 @@ impl Cluster {
     pub(crate) fn policy(&self) -> String {
         let people = [("alice", "treasury"), ("erin", "security")];
         let key_id = self.shares[0].public().key_id();
-        fixtures::policy_head("", &people, key_id.as_bytes(), self.chain()) + RULES
+        let top = "[ledger]\nnodes = [1, 2, 3]\n";
+        fixtures::policy_head(top, &people, key_id.as_bytes(), self.chain()) + RULES
     }
 
     fn chain(&self) -> &'static str {

@@ -30,6 +30,7 @@ use quorate_proto::{
         node_frame::Body as Answer,
     },
 };
+use quorate_testkit::edit::EditText as _;
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
 use tokio::sync::mpsc;
@@ -469,14 +470,15 @@ async fn the_last_of_a_limit_is_signed_with_the_proof_of_the_third_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_without_quota_signs_with_the_proofs_of_all_holders() {
+async fn a_member_that_is_no_quota_holder_is_not_asked_to_sign() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
-    cluster.install(&running, cluster.policy() + "\n[ledger]\nnodes = [1, 2]\n", 1).await;
-    let scripts = [Script::Honest, Script::LacksPresignatures, Script::Honest];
-    let _nodes = connect(&cluster, &running, &peers(&cluster), scripts).await;
-    let status = pay(&cluster, &running, 1).await;
-    assert_eq!(status.signers, [1, 3], "{status:?}");
-    assert!(status.timings_us.contains_key("vouchers"), "{status:?}");
+    let policy = cluster.policy().edit("nodes = [1, 2, 3]", "nodes = [1, 3]");
+    cluster.install(&running, policy, 1).await;
+    let _nodes = connect(&cluster, &running, &peers(&cluster), [Script::Honest; 3]).await;
+    for number in 1..=3 {
+        let status = pay(&cluster, &running, number).await;
+        assert_eq!(status.signers, [1, 3], "{status:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

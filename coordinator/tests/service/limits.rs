@@ -335,7 +335,7 @@ async fn the_signers_prove_their_shares_after_the_quota_holders_change() {
     let first = cluster.install_policy(&running).await;
     let text =
         cluster.policy().edit("version = 1", &format!("version = 2\nprev_hash = \"{first}\""));
-    let text = text.edit("[governance]", "[ledger]\nnodes = [1, 2]\n[governance]");
+    let text = text.edit("nodes = [1, 2, 3]", "nodes = [1, 2]");
     let policy = cluster.install(&running, text, 2).await;
     let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
 

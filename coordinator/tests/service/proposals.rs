@@ -297,7 +297,7 @@ async fn many_additions_collect_and_wait_at_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_older_schema_is_refused_unless_its_proposal_was_already_open() {
     let (cluster, running) = start("");
-    let old = first_policy(&cluster).edit("schema = 4", "schema = 3");
+    let old = first_policy(&cluster).edit("schema = 5", "schema = 3");
     let opened = Proposals::at(&cluster, &running).await.open(&old, "erin").await;
     refused(opened, FailureCode::Conflict, "quorate policy upgrade");
 

@@ -25,6 +25,7 @@ use quorate_proto::v1::{
     self, Failure, FailureCode, RequestState, TransferClosing, closings_client::ClosingsClient,
     quorate_client::QuorateClient, transfers_client::TransfersClient,
 };
+use quorate_testkit::edit::EditText as _;
 use quorate_testkit::postgres::database;
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
@@ -54,7 +55,7 @@ fn code<T>(result: Result<T, tonic::Status>) -> Option<FailureCode> {
 
 /// Returns a policy under which two of the three nodes pay transfers.
 pub(super) fn policy(cluster: &Cluster) -> String {
-    strict_policy(cluster) + "[ledger]\nacknowledgements = \"majority\"\n"
+    strict_policy(cluster).edit("[ledger]\n", "[ledger]\nacknowledgements = \"majority\"\n")
 }
 
 fn strict_policy(cluster: &Cluster) -> String {

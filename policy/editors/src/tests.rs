@@ -30,7 +30,7 @@ use crate::{
 const TOKEN: &str = "0x1111111111111111111111111111111111111111";
 
 const HEAD: &str = r#"# Our policy.
-schema = 4
+schema = 5
 policy_id = "main"
 version = 1
 cluster_id = "c-01"

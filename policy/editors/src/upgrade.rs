@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use quorate_policy::{
     chain::implementation,
+    cluster::ClusterFile,
     document::{
         CURRENT_SCHEMA, Document, Rule,
         change_bound::{CHANGE_BOUNDS, DEFAULT_CHANGE_BOUND, max_change_index_of},
@@ -20,7 +21,8 @@ use crate::{
     acknowledgements::Acknowledgements,
     editor::{self, Editor},
     listed,
-    render::string,
+    node::quota_holders,
+    render::{array, string},
 };
 
 const KEY_HINT: &str = "have each of those people run `quorate approver keygen NAME`, then run `quorate policy upgrade --enrol NAME=NAME.key.pub`, with one --enrol for each";
@@ -29,7 +31,7 @@ const KEY_HINT: &str = "have each of those people run `quorate approver keygen N
 const SPARE_CHANGE_ADDRESSES: u32 = 10_000;
 
 /// The meanings that change without an edit of the text, each with the schema that introduced it.
-const MEANINGS: [(u8, &str); 6] = [
+const MEANINGS: [(u8, &str); 7] = [
     (
         3,
         "changes that look stricter but can allow more, such as a change of the quota holders, count as loosenings",
@@ -51,6 +53,10 @@ const MEANINGS: [(u8, &str); 6] = [
         4,
         "those who approve a retry can also end a stopped transfer, and either needs one approval that is not a passkey's",
     ),
+    (
+        5,
+        "only the quota holders in [ledger] nodes sign, and a change of them takes full effect once each earlier one has applied it or is retired",
+    ),
 ];
 
 /// The choices that the current schema needs.
@@ -60,13 +66,16 @@ pub struct Upgrade {
     pub highest_change_indices: Vec<(WalletId, u32)>,
     /// The acknowledgements that every transfer needs.
     pub acknowledgements: Acknowledgements,
+    /// The cluster file, which only a policy without `[ledger] nodes` needs.
+    pub cluster: Option<ClusterFile>,
 }
 
 impl Upgrade {
     /// Returns a draft of an older schema in the current one.
     ///
     /// # Errors
-    /// A change index is missing, or too few governors have a key that is not a passkey.
+    /// A change index or the cluster file is missing, or too few governors have a key that is not a
+    /// passkey.
     pub fn apply(&self, draft: &Draft) -> Result<Draft, EditError> {
         let document = &draft.document;
         let mut notes = draft.notes.clone();
@@ -74,8 +83,11 @@ impl Upgrade {
         // The text is valid under neither schema until all of these edits are made.
         let steps = |editor: &mut Editor<'_>| {
             editor.set(editor.root(), "schema", &CURRENT_SCHEMA.to_string())?;
-            notes.extend(start_delays_at_approval(editor, document)?);
-            notes.extend(lengthen_expiries(editor, document)?);
+            if !document.has_safe_meanings() {
+                notes.extend(start_delays_at_approval(editor, document)?);
+                notes.extend(lengthen_expiries(editor, document)?);
+            }
+            notes.extend(name_quota_holders(editor, document, self.cluster.as_ref())?);
             notes.extend(bound_change(editor, document, &self.highest_change_indices)?);
             notes.extend(choose_acknowledgements(editor, document, self.acknowledgements)?);
             Ok(())
@@ -91,6 +103,29 @@ impl Upgrade {
         }
         Ok(Draft { notes, cautions: draft.cautions.clone(), ..upgraded })
     }
+}
+
+/// Lists the nodes of the cluster file as the quota holders, which they already are, unless the policy
+/// names others.
+fn name_quota_holders(
+    editor: &mut Editor<'_>,
+    document: &Document,
+    cluster: Option<&ClusterFile>,
+) -> Result<Option<String>, EditError> {
+    if document.quota_holders().is_some() {
+        return Ok(None);
+    }
+    let Some(cluster) = cluster else {
+        let message = format!(
+            "schema {CURRENT_SCHEMA} names the quota holders, and the policy's cluster file is not available"
+        );
+        return Err(EditError::usage(message)
+            .hint("pass it with --cluster, or list the cluster's nodes in `[ledger] nodes`"));
+    };
+
+    let holders = array(quota_holders(document, cluster));
+    editor.set_in("ledger", "nodes", &holders)?;
+    Ok(Some(format!("[ledger] nodes now names the quota holders, {holders}")))
 }
 
 /// Removes the rules' `acknowledgements`, which one choice for all transfers replaces.
@@ -110,6 +145,8 @@ fn choose_acknowledgements(
 
     match choice {
         Acknowledgements::Majority => choice.write(editor)?,
+        // Such a policy has made its choice.
+        Acknowledgements::Strict if document.has_safe_meanings() => {}
         Acknowledgements::Strict => notes.push(format!(
             "under schema {CURRENT_SCHEMA}, every transfer needs strict acknowledgements, so paying one twice takes a threshold of nodes"
         )),

@@ -10,7 +10,7 @@
 //!
 //! # Conditions for a tightening
 //! * The cluster, policy id, governance table, members of its quorums, and people and their keys
-//!   are unchanged. More groups may be allowed to freeze. Both documents have schema 4, or neither.
+//!   are unchanged. More groups may be allowed to freeze. From schema 4 on, the schema is unchanged.
 //! * Machines may be removed, unless they could freeze or reject. Nobody joins a group whose
 //!   approval an old rule or budget can require.
 //! * A group may have stricter credential options, unless it is part of a governance quorum.
@@ -117,8 +117,8 @@ fn compare_identity(old: &Document, new: &Document, loosened: &mut Vec<String>) 
     if old.cluster_id() != new.cluster_id() || old.policy_id() != new.policy_id() {
         loosened.push("the cluster or the policy id differs".to_owned());
     }
-    // The safe meanings change who can govern, which the smaller `tighten` quorum must not decide.
-    if old.has_safe_meanings() != new.has_safe_meanings() {
+    // These schemas change who can govern or sign, which the smaller `tighten` quorum must not decide.
+    if old.schema() != new.schema() && (old.has_safe_meanings() || new.has_safe_meanings()) {
         loosened.push(format!("the schema changes from {} to {}", old.schema(), new.schema()));
     }
 }

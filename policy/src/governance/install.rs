@@ -174,7 +174,7 @@ fn verify_successor(
 }
 
 /// Checks that a document's retired nodes and quota holders exist in the cluster, and that the
-/// quota holders number at least its threshold.
+/// quota holders number at least its threshold. From schema 5 on, it must name them.
 ///
 /// Only new documents are checked. An accepted document stays active if the cluster file changes.
 ///
@@ -185,24 +185,34 @@ pub fn check_quota_holders(
     cluster: &ClusterFile,
 ) -> Result<(), GovernanceError> {
     document.check_retired_exist(cluster)?;
+    let refusal = |message| {
+        let problem = Problem { line: 1, column: 1, path: "ledger.nodes".to_owned(), message };
+        Err(DocumentError { problems: vec![problem] }.into())
+    };
+
     let Some(holders) = document.quota_holders() else {
+        // A list that comes from each host's cluster file has no version that nodes could attest.
+        if document.has_attested_holders() {
+            let nodes = document.without_retired_nodes(cluster).nodes;
+            let nodes = Vec::from_iter(nodes.iter().map(|node| node.index));
+            return refusal(format!(
+                "the quota holders are not named; add `nodes = {nodes:?}` to the table [ledger]"
+            ));
+        }
         return Ok(());
     };
 
-    let exists = |holder: &u16| cluster.nodes.iter().any(|node| node.index == *holder);
-    let unknown_node = holders.iter().find(|holder| !exists(holder));
-    let message = match unknown_node {
-        Some(unknown_node) => format!("the cluster has no node {unknown_node}"),
-        None if holders.len() < usize::from(cluster.threshold) => format!(
+    if let Some(unknown_node) = holders.iter().find(|holder| cluster.node(**holder).is_none()) {
+        return refusal(format!("the cluster has no node {unknown_node}"));
+    }
+    if holders.len() < usize::from(cluster.threshold) {
+        return refusal(format!(
             "there are {} quota holders, but {} nodes must sign; list at least that many",
             holders.len(),
             cluster.threshold
-        ),
-        None => return Ok(()),
-    };
-
-    let problem = Problem { line: 1, column: 1, path: "ledger.nodes".to_owned(), message };
-    Err(DocumentError { problems: vec![problem] }.into())
+        ));
+    }
+    Ok(())
 }
 
 /// Returns a check that a statement consents to exactly this document.

@@ -225,7 +225,9 @@ fn quota_holders_unnamed(document: &Document) -> Option<Warning> {
     let mut limits = document.rules().iter().flat_map(|rule| &rule.limits);
     let windowed = limits.any(|limit| limit.scope != Scope::Tx)
         || document.budgets().iter().any(|budget| budget.window.is_some());
-    (windowed && document.quota_holders().is_none()).then(|| Warning {
+    // With attested holders, `check_quota_holders` refuses such a document.
+    let is_unnamed = document.quota_holders().is_none() && !document.has_attested_holders();
+    (windowed && is_unnamed).then(|| Warning {
         lint: Lint::KeepersUnnamed,
         rule: None,
         message: "no [ledger] nodes are named, so every node of the cluster file holds a quota share of each windowed limit".to_owned(),

@@ -386,7 +386,7 @@ fn each_key_needs_schema_3() {
         allow("pay", &[ONE, FOUR_HOURS]),
     ] {
         let error = Document::parse(document(&rules).as_bytes()).unwrap_err();
-        assert!(error.to_string().contains("set schema = 4"), "{error}");
+        assert!(error.to_string().contains("set schema = 5"), "{error}");
     }
 }
 

@@ -122,6 +122,19 @@ fn a_threshold_of_quota_holders_remains() {
 }
 
 #[test]
+fn schema_5_names_its_quota_holders_and_lets_only_them_sign() {
+    let policy =
+        |schema: &str, ledger: &str| parse(&(document("").edit("schema = 1", schema) + ledger));
+    let named = "[ledger]\nnodes = [1, 2]\n";
+    assert!(policy("schema = 4", named).may_sign(3));
+    assert_eq!([2, 3].map(|node| policy("schema = 5", named).may_sign(node)), [true, false]);
+
+    assert!(check_quota_holders(&policy("schema = 4", ""), &cluster()).is_ok());
+    let refusal = check_quota_holders(&policy("schema = 5", ""), &cluster()).unwrap_err();
+    assert!(refusal.to_string().contains("the quota holders are not named"), "{refusal}");
+}
+
+#[test]
 fn attestations_of_a_retired_node_do_not_count_whatever_their_date() {
     let (book, text) = retired();
     let next = record(&after(&text, RETIRED), &["erin"], LATER);

@@ -17,18 +17,22 @@ pub(crate) fn with_schema(schema: u8, text: &str) -> String {
 }
 
 #[test]
-fn a_change_to_or_from_schema_4_is_a_loosening() {
+fn a_change_to_or_from_schema_4_or_5_is_a_loosening() {
     let [old, new] = [3, 4].map(|schema| parse(&with_schema(schema, &document(PAY))));
     assert_eq!(classify(&old, &new).loosened, ["the schema changes from 3 to 4"]);
     assert_eq!(classify(&new, &old).loosened, ["the schema changes from 4 to 3"]);
     assert_eq!(classify(&new, &new).change, Change::Tighten);
+
+    let newest = parse(&with_schema(5, &document(PAY)));
+    assert_eq!(classify(&new, &newest).loosened, ["the schema changes from 4 to 5"]);
+    assert_eq!(classify(&newest, &new).loosened, ["the schema changes from 5 to 4"]);
 }
 
 #[test]
 fn only_a_tightening_may_keep_an_old_schema() {
     let policy = |schema, rules: &str| parse(&with_schema(schema, &document(rules)));
     let closed = format!("{PAY}{DENY}");
-    for schema in 1..=3 {
+    for schema in 1..=4 {
         let first = check_current_schema(None, &policy(schema, PAY));
         let looser = check_current_schema(Some(&policy(schema, &closed)), &policy(schema, PAY));
         for refusal in [first, looser] {
@@ -37,9 +41,9 @@ fn only_a_tightening_may_keep_an_old_schema() {
 
         let before = policy(schema, PAY);
         assert_eq!(check_current_schema(Some(&before), &policy(schema, &closed)), Ok(()));
-        assert_eq!(check_current_schema(Some(&before), &policy(4, PAY)), Ok(()));
+        assert_eq!(check_current_schema(Some(&before), &policy(5, PAY)), Ok(()));
     }
-    assert_eq!(check_current_schema(None, &policy(4, PAY)), Ok(()));
+    assert_eq!(check_current_schema(None, &policy(5, PAY)), Ok(()));
 }
 
 #[test]

@@ -1145,14 +1145,14 @@ pub mod node_query {
         Backups(super::BackupQuery),
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeReply {
     #[prost(oneof = "node_reply::Kind", tags = "1, 2, 3, 4, 5")]
     pub kind: ::core::option::Option<node_reply::Kind>,
 }
 /// Nested message and enum types in `NodeReply`.
 pub mod node_reply {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Kind {
         #[prost(message, tag = "1")]
         Ballot(super::Ballot),
@@ -1195,7 +1195,7 @@ pub struct Ballot {
 /// Asks for the facts beyond NodeStatus that decide whether a node can take part in a payment.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CapacityQuery {}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SigningCapacity {
     /// a tightening is due, so the node signs nothing
     #[prost(bool, tag = "1")]
@@ -1220,6 +1220,19 @@ pub struct SigningCapacity {
     /// as in NodeStatus
     #[prost(uint64, tag = "7")]
     pub free_bytes: u64,
+    /// of the latest replaced lists of quota holders
+    #[prost(message, repeated, tag = "8")]
+    pub holder_list_ends: ::prost::alloc::vec::Vec<HolderListEnd>,
+}
+/// The end of a list of quota holders at one node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HolderListEnd {
+    /// the hash of the policy version that replaced the list
+    #[prost(bytes = "bytes", tag = "1")]
+    pub replaced_by: ::prost::bytes::Bytes,
+    /// the largest value while the list is open
+    #[prost(uint64, tag = "2")]
+    pub closed_ms: u64,
 }
 /// Asks for a node's signed report on its backups.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2204,17 +2217,23 @@ pub struct OrderQuery {
     #[prost(bytes = "bytes", tag = "1")]
     pub request_id: ::prost::bytes::Bytes,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListOrdersQuery {
     #[prost(bool, tag = "1")]
     pub ended: bool,
     #[prost(uint32, tag = "2")]
     pub limit: u32,
+    /// `next_cursor` of the previous page
+    #[prost(bytes = "bytes", tag = "3")]
+    pub cursor: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OrderList {
     #[prost(message, repeated, tag = "1")]
     pub orders: ::prost::alloc::vec::Vec<OrderStatus>,
+    /// empty on the last page
+    #[prost(bytes = "bytes", tag = "2")]
+    pub next_cursor: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OrderStatus {

@@ -35,6 +35,9 @@ use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{StateNode, VAULT, correct_reading, key_rows};
 use crate::simulator::treasury::{CLUSTER, NOW};
 
+/// The schema of a cluster's first policy, under which any member of a key signs.
+pub(super) const FIRST_SCHEMA: u8 = 3;
+
 /// The number of nodes, the cluster's threshold and the limit.
 type ClusterParameters = (usize, u16, Limit);
 
@@ -44,7 +47,7 @@ thread_local! {
 
 fn genesis((nodes, threshold, limit): ClusterParameters) -> Genesis {
     let create = || {
-        let policy = limit.policy(None, &Vec::from_iter(0..nodes), NOW);
+        let policy = limit.policy(FIRST_SCHEMA, None, &Vec::from_iter(0..nodes), NOW);
         dealer::genesis(nodes, threshold, &policy, NOW)
     };
     GENESES
@@ -63,6 +66,8 @@ pub(super) struct Cluster {
     /// The true time.
     pub(super) now_ms: u64,
     pub(super) limit: Limit,
+    /// The schema of the next policy version.
+    pub(super) schema: u8,
     /// The sharings of each key, by epoch.
     pub(super) sharings: Vec<Vec<Rc<DealtSharing>>>,
     nodes: Vec<Node>,
@@ -93,6 +98,7 @@ impl Cluster {
         let mut cluster = Self {
             now_ms: NOW,
             limit,
+            schema: FIRST_SCHEMA,
             sharings: vec![Vec::new(); keys.len()],
             nodes: identities.iter().zip(clock_offsets).map(node).collect(),
             limit_counters: limit.limit_counters(),
@@ -162,12 +168,32 @@ impl Cluster {
 
     /// Installs a policy that names these quota holders.
     pub(super) fn set_quota_holders(&mut self, holders: &[usize]) {
+        self.set_quota_holders_hidden_from(holders, &[]);
+    }
+
+    /// Installs a policy that names these quota holders at all nodes but the `uninformed`, which
+    /// exclude node 0. Then every node gets every attestation.
+    pub(super) fn set_quota_holders_hidden_from(
+        &mut self,
+        holders: &[usize],
+        uninformed: &[usize],
+    ) {
         let previous = self.nodes[0].real.newest_policy();
-        let policy = self.limit.policy(Some(previous), holders, self.now_ms);
+        let policy = self.limit.policy(self.schema, Some(previous), holders, self.now_ms);
+        let mut attestations = Vec::new();
+        for node in 0..self.nodes.len() {
+            if !uninformed.contains(&node) {
+                let (real, now) = self.node(node);
+                let decision = real.accept_policy(&policy, now);
+                self.nodes[node].decisions.push(Rc::new(decision));
+            }
+            let (real, now) = self.node(node);
+            attestations.push(real.attestation(now));
+        }
+
         for node in 0..self.nodes.len() {
             let (real, now) = self.node(node);
-            let decision = real.accept_policy(&policy, now);
-            self.nodes[node].decisions.push(Rc::new(decision));
+            real.receive_attestations(&attestations, now);
         }
     }
 

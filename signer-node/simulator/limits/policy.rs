@@ -66,11 +66,13 @@ impl Limit {
     /// effect without a delay.
     pub(super) fn policy(
         self,
+        schema: u8,
         previous: Option<(u64, PolicyHash)>,
         holders: &[usize],
         now_ms: u64,
     ) -> SignedDocument {
-        let mut text = treasury::preamble(previous, "0s").replace("schema = 1", "schema = 3");
+        let mut text =
+            treasury::preamble(previous, "0s").replace("schema = 1", &format!("schema = {schema}"));
         let holders: Vec<usize> = holders.iter().map(|node| node + 1).collect();
         text += &format!("[ledger]\nnodes = {holders:?}\n");
         text += &machine_table(RESCUER);

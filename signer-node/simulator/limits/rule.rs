@@ -45,10 +45,12 @@ pub(crate) enum Rule {
     SharesOfLargestCount,
     /// A new quota holder has no quota for one window.
     Newcomers,
+    /// A signer does not count a new quota holder during that window.
+    NewcomersUncounted,
 }
 
 impl Rule {
-    pub(super) const ALL: [Self; 19] = [
+    pub(super) const ALL: [Self; 20] = [
         Self::FreshProofs,
         Self::FreshNonces,
         Self::DividedByHolders,
@@ -68,6 +70,7 @@ impl Rule {
         Self::LargestHolderCount,
         Self::SharesOfLargestCount,
         Self::Newcomers,
+        Self::NewcomersUncounted,
     ];
 
     /// Returns the setting in which the rule matters most, and the attack that exploits its absence.
@@ -91,7 +94,8 @@ impl Rule {
             | Self::WholeShareProved
             | Self::OnlyHoldersCount
             | Self::ProofsAloneExempt
-            | Self::SharesOfLargestCount => return None,
+            | Self::SharesOfLargestCount
+            | Self::NewcomersUncounted => return None,
         };
         Some((setting, Move::Attack(attack)))
     }

@@ -190,6 +190,20 @@ impl Cluster {
         self.copy_idempotency_keys();
     }
 
+    /// Gives every running node the attestations of all running nodes, but none of their records.
+    pub(super) fn exchange_attestations(&mut self) {
+        let mut attestations = Vec::new();
+        for node in self.running() {
+            let (real, now) = self.node(node);
+            attestations.push(real.attestation(now));
+        }
+        for node in self.running() {
+            let (real, now) = self.node(node);
+            real.receive_attestations(&attestations, now);
+        }
+        self.copy_idempotency_keys();
+    }
+
     /// Runs the catch-up of every node that lacks earlier idempotency keys.
     fn copy_idempotency_keys(&mut self) {
         let _intact = MutantGuard::new(None::<Rule>);

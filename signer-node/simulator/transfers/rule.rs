@@ -15,6 +15,18 @@ pub(crate) enum Rule {
     StrictQuorum,
     /// The quota holders of when the transfer was made must reach the quorum too.
     EarlierHolders,
+    /// A replaced list of quota holders stays open until all its members have attested, not a majority.
+    AllMembersAttest,
+    /// Only an attestation of the version that replaced a list, or of a later one, counts for that.
+    SuccessorAttested,
+    /// A retired member keeps no list open.
+    RetiredNotAwaited,
+    /// A node remembers after a restart that it has closed a list.
+    DurableListClosing,
+    /// From schema 5 on, only a quota holder signs.
+    OnlyHoldersSign,
+    /// A former quota holder acknowledges the attempts of transfers that still need its list.
+    FormerHolderAcknowledges,
     /// A node acknowledges and signs nothing for a transfer that is older than its store.
     NothingAfterLoss,
     /// A node acknowledges and closes nothing for a transfer that is dated in the future.

@@ -30,6 +30,7 @@ pub(super) enum Disruption {
 /// The cluster configuration of a run. Nodes are counted from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Setting {
+    pub(super) schema: u8,
     pub(super) nodes: usize,
     pub(super) threshold: u16,
     /// Number of initial members of the key, counted from the first node.
@@ -64,6 +65,7 @@ impl Setting {
     /// Returns an undisturbed cluster in which every node is an honest member and quota holder.
     pub(super) const fn of(threshold: u16, nodes: usize) -> Self {
         Self {
+            schema: 4,
             nodes,
             threshold,
             members: nodes,
@@ -92,6 +94,7 @@ impl Setting {
     ) -> SignedDocument {
         let public = |name| hex::encode(person_key(name).verifying_key().to_bytes());
         let retire = |node: usize| format!("retired_nodes = [{}]\n", node + 1);
+        let schema = format!("schema = {}", self.schema);
         let mut text = format!(
             r#"{retired}{preamble}[ledger]
 nodes = {holders:?}
@@ -114,7 +117,7 @@ match = {{ wallet = "{WALLET}", to = "any", initiator = ["{INITIATOR}"] }}
             retired = self.retired.map(retire).unwrap_or_default(),
             retention = self.key_retention_days,
             unauthorised = machine_table(UNAUTHORISED),
-            preamble = treasury::preamble(previous, "0s").replace("schema = 1", "schema = 4"),
+            preamble = treasury::preamble(previous, "0s").replace("schema = 1", &schema),
             holders = Vec::from_iter(holders.iter().map(|node| node + 1)),
             wallet = treasury::wallet(WALLET, &key_id(0), &CHAIN.to_string(), 5_000),
             relayer_key = public(RELAYER),

@@ -263,6 +263,25 @@ impl GovernanceService {
         Ok(())
     }
 
+    /// Closes each replaced list of quota holders whose members have all moved on. Returns whether it
+    /// closed any.
+    pub(crate) async fn close_holder_lists(&self) -> Result<bool, NodeRefusal> {
+        let pending = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            let closings = state.close_holder_lists(now);
+            if closings.is_empty() {
+                return Ok(false);
+            }
+            self.state.commit(&state, closings)
+        };
+        pending.durable().await?;
+
+        tracing::info!("closed a replaced list of quota holders");
+        self.announce_change();
+        Ok(true)
+    }
+
     /// Retries writing urgent records whose earlier write failed.
     pub(crate) async fn retry_writes(&self) -> Result<(), NodeRefusal> {
         if !self.state.lock().governance.has_unwritten() {

@@ -192,6 +192,7 @@ impl<S> State<S> {
             let nodes = self.local.roster.by_index();
             let nodes = nodes.filter(|(index, _)| signers.contains(&index.get()));
             self.check_not_retired(now, nodes.map(|(_, node)| node))?;
+            self.check_may_sign(now)?;
         }
 
         let digest = RequestDigest::of(signed);
@@ -279,6 +280,16 @@ impl<S> State<S> {
             shares,
             version,
         })
+    }
+
+    /// Refuses if the policy lets only its quota holders sign, and this node is not one.
+    fn check_may_sign(&self, now: Now) -> Result<(), NodeRefusal> {
+        if self.governance.active(&now)?.document().may_sign(self.local.index.get()) {
+            return Ok(());
+        }
+        let message = "this node is not a quota holder, so it does not sign";
+        let hint = "choose other signers, or add this node to the policy's [ledger] nodes";
+        Err(NodeRefusal::new(FailureCode::NotAuthorised, message, hint))
     }
 
     /// Returns the earlier version of the request: the one that the call says it replaces, unless

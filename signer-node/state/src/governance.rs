@@ -16,7 +16,6 @@ mod refused;
 pub mod replication;
 pub mod voting;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_clock::Now;
@@ -25,6 +24,7 @@ use quorate_policy::deposit::resolve_sender;
 use quorate_policy::document::{Document, Wallet};
 use quorate_policy::governance::{Installed, Phase};
 use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::quota_holders::NamedHolders;
 use quorate_policy::records::addresses::AddressBookError;
 use quorate_policy::records::{
     GovernanceRecord, RecordError, RecordId, RecordSet, RestrictionError,
@@ -39,7 +39,7 @@ use crate::effects::Effects;
 use crate::identity::LocalNode;
 use crate::refusal::NodeRefusal;
 use crate::rows::Change;
-use crate::time::{NowExt as _, TimeSpan, WallTime, WitnessedTime};
+use crate::time::{NowExt as _, TimeSpan, WallTime};
 
 /// Maximum number of freezes listed in a status.
 const MAX_LISTED_FREEZES: usize = 32;
@@ -120,18 +120,18 @@ impl Governance {
         self.book.phase(&now.into()) != Phase::Running
     }
 
-    /// The quota holders named by each policy version, if any, with the time from which they apply.
-    /// Oldest first.
-    pub(super) fn named_holders(&self) -> Vec<(WitnessedTime, Option<BTreeSet<u16>>)> {
-        let mut holders: Vec<(WitnessedTime, Option<BTreeSet<u16>>)> = Vec::new();
+    /// The quota holders of each policy version, with the witnessed time from which they apply, in
+    /// milliseconds. Oldest first.
+    pub(super) fn named_holders(&self) -> Vec<(u64, NamedHolders)> {
+        let mut holders: Vec<(u64, NamedHolders)> = Vec::new();
         // A version that the nodes have not certified yet has the effective time `u64::MAX`.
         for version in self.book.versions().iter().filter(|version| version.effective_ms < u64::MAX)
         {
             let accepted = Now::new(version.at.wall_ms, version.at.witnessed_ms);
             // This version supersedes earlier ones that were still pending.
-            holders.retain(|(from, _)| *from <= accepted.witnessed_time());
+            holders.retain(|(from_ms, _)| *from_ms <= accepted.witnessed_ms);
             let from = accepted.to_witnessed(WallTime::from_ms(version.effective_ms));
-            holders.push((from, version.quota_holders.clone()));
+            holders.push((from.as_ms(), version.quota_holders.clone()));
         }
         holders
     }

@@ -12,7 +12,7 @@ pub(crate) mod holders;
 pub mod ledger;
 pub mod proofs;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_clock::Now;
@@ -28,7 +28,6 @@ use quorate_proto::v1::{self, CounterReservations, QuotaQuery, Reservations, Res
 
 use self::holders::NodeHistory;
 use self::ledger::Ledger;
-use self::ledger::check::holder_since;
 use self::ledger::row::LedgerRow;
 use crate::effects::Effects;
 use crate::governance::Governance;
@@ -41,12 +40,8 @@ use crate::time::{MAX_SKEW, NowExt as _, WallTime, WitnessedTime};
 pub struct LimitState {
     local: Arc<LocalNode>,
     ledger: Ledger,
-    /// The history of the cluster file's nodes, which hold the quota unless the policy names
-    /// others.
     nodes: NodeHistory,
     holders: QuotaHolderHistory,
-    /// The witnessed times at which `holders` may have changed.
-    holder_changes: BTreeSet<WitnessedTime>,
 }
 
 impl LimitState {
@@ -57,8 +52,7 @@ impl LimitState {
         governance: &Governance,
     ) -> Self {
         let holders = QuotaHolderHistory::default();
-        let holder_changes = BTreeSet::new();
-        let mut limits = Self { local, ledger, nodes, holders, holder_changes };
+        let mut limits = Self { local, ledger, nodes, holders };
         limits.update_holders(governance);
         limits
     }
@@ -150,10 +144,23 @@ impl LimitState {
     }
 
     /// Returns the time since which this node has been a quota holder and has had its store, which
-    /// is time zero for a founding node. `None` if the node is not a quota holder.
+    /// is time zero for a founding node. `None` if the node is not a quota holder, or if a list
+    /// without it is still open.
     pub(crate) fn informed_since(&self, now: Now) -> Option<WitnessedTime> {
-        let holder_since = holder_since(&self.holders, self.local.index.get(), now)?;
-        Some(self.ledger.known_since(holder_since))
+        self.informed_since_at(now.witnessed_time())
+    }
+
+    /// Like [`Self::informed_since`], under the lists that had taken effect by an earlier time.
+    pub(crate) fn informed_since_at(&self, time: WitnessedTime) -> Option<WitnessedTime> {
+        let since_ms = self.holders.since(self.local.index.get(), time.as_ms())?;
+        Some(self.ledger.known_since(WitnessedTime::from_ms(since_ms)))
+    }
+
+    /// Like [`Self::informed_since`], from the version that added this node instead of the closing
+    /// of the list before.
+    pub(crate) fn listed_since(&self, now: Now) -> Option<WitnessedTime> {
+        let since_ms = self.holders.listed_since(self.local.index.get(), now.witnessed_ms)?;
+        Some(self.ledger.known_since(WitnessedTime::from_ms(since_ms)))
     }
 }
 

@@ -62,6 +62,11 @@ impl<S> State<S> {
         self.limits.update_holders(&self.governance);
     }
 
+    /// Closes each replaced list of quota holders whose members have all moved on.
+    pub fn close_holder_lists(&mut self, now: Now) -> Effects {
+        self.limits.close_holder_lists(&self.governance, now)
+    }
+
     /// Records when this node first saw a request, and binds the request's idempotency key.
     pub fn admit(
         &mut self,
@@ -89,6 +94,7 @@ impl<S> State<S> {
             awaits_certificate: self.governance.check_no_due_tightening(now).is_err(),
             knows_all_keys: self.knows_all_keys(now),
             quota_since_ms: self.limits.quota_since(now).map_or(0, WallTime::as_ms),
+            holder_list_ends: self.limits.holder_list_ends(now),
             ..SigningCapacity::default()
         }
     }
@@ -113,7 +119,7 @@ impl<S> State<S> {
     /// Returns whether this node can confirm that no other request has this one's idempotency key,
     /// or that of a transfer in it.
     pub fn is_key_unique(&self, signed: &SignedIntent, seen: &SeenIntent, now: Now) -> bool {
-        self.knows_all_keys(now)
+        (self.knows_all_keys(now) || self.acknowledges_as_former_holder(signed, now))
             && self.requests.is_key_bound_to(seen)
             && self.requests.are_transfer_keys_bound(signed)
     }

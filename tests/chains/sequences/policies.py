@@ -106,7 +106,7 @@ def with_change_bound(policy: str, last_change: int) -> str:
     """Replaces or removes the `max_change_index` that `wallet add` gives a Bitcoin wallet."""
     if last_change == LAST_CHANGE_INDEX and "max_change_index" in policy:
         # Only an older schema leaves change unbounded.
-        policy = policy.replace("schema = 4", "schema = 3")
+        policy = policy.replace("schema = 5", "schema = 3")
         policy = re.sub(r"(?m)^acknowledgements = .*\n", "", policy)
     line = "" if last_change == LAST_CHANGE_INDEX else f"max_change_index = {last_change}\n"
     return re.sub(r"max_change_index = \d+\n", line, policy)

@@ -45,6 +45,6 @@ fn mistyped_hours_leave_the_draft_unchanged() {
     draft.refuses("policy hours payouts --days mon-fri", 2, "--zone");
     draft.refuses(&format!("{OFFICE} --remove"), 2, "--remove");
 
-    let old = DraftFile::new(&policy(SECTIONS).edit("schema = 4", "schema = 3"));
+    let old = DraftFile::new(&policy(SECTIONS).edit("schema = 5", "schema = 3"));
     old.refuses(OFFICE, 8, "quorate policy upgrade");
 }

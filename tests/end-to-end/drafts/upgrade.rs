@@ -14,7 +14,7 @@ use super::{
 const UPGRADE: &str = "policy upgrade";
 
 fn with_schema(schema: u8, text: &str) -> String {
-    text.edit("schema = 4", &format!("schema = {schema}"))
+    text.edit("schema = 5", &format!("schema = {schema}"))
 }
 
 /// Replaces the key with this seed by a passkey.
@@ -42,6 +42,20 @@ fn every_older_schema_is_upgraded_once_and_keeps_its_text() {
         assert_eq!(draft.change(UPGRADE)["changed"], false);
         draft.refuses(&format!("{UPGRADE} --enrol bob=bob.pub"), 8, "quorate approver add");
     }
+}
+
+#[test]
+fn an_upgrade_from_schema_4_changes_nothing_else() {
+    let majority = "ledger.acknowledgements = 'majority'\nledger.nodes";
+    let text = policy(SECTIONS).edit("ledger.nodes", majority) + "expires = '70m'";
+    let draft = DraftFile::new(&with_schema(4, &text));
+    let reply = draft.change(UPGRADE);
+    assert_eq!(draft.text(), text);
+    assert_eq!(reply["comparison"]["change"], "loosening");
+    assert!(reply["notes"].to_string().contains("only the quota holders"), "{reply}");
+
+    let unnamed = with_schema(4, &text).edit("ledger.nodes = [1, 2, 3]\n", "");
+    DraftFile::new(&unnamed).refuses(UPGRADE, 2, "cluster file is not available");
 }
 
 #[test]

@@ -59,7 +59,7 @@ impl Verifier {
             is_policy_saved: true,
             check_age_ms: 2 * HOUR_MS,
             is_beside_store: false,
-            policy_schema: 4,
+            policy_schema: 5,
         };
         let mut reports = vec![report; 3];
         change(&mut reports);
@@ -147,7 +147,7 @@ fn every_wallet_has_a_confirmed_key_and_every_member_its_current_share() {
 fn a_policy_with_an_earlier_schema_is_not_fit() {
     let verifier = Verifier::new();
     // Nodes of earlier releases report no schema.
-    for schema in 0..4 {
+    for schema in 0..5 {
         verifier.expect_of_all(NotFit, "old_schema", |report| report.policy_schema = schema);
     }
 }

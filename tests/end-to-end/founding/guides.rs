@@ -237,9 +237,13 @@ fn five_hosts_found_a_cluster_recover_its_key_and_replace_a_node_by_the_guides()
     readers.pay(2);
 
     readers.skip_delay(2, &committee);
-    readers.follow("committee.md", &["5."]);
-    assert_eq!(readers.take_effort(), Effort { commands: 21, copies: 5, codes: 4 });
-    readers.skip_delay(3, &committee);
+    assert_eq!(readers.take_effort(), Effort { commands: 19, copies: 5, codes: 4 });
+    // The new node gets quota one window after the old list is closed.
+    readers.wait_until("quorate node status", |status| {
+        let mut nodes = status["nodes"].as_array().into_iter().flatten();
+        nodes.all(|node| node["policy_version"] == 2 && node["waits_for"] == json!([]))
+    });
+    readers.skip_delay(2, &committee);
     readers.wait_until_fit();
     readers.assert_key_is_recoverable(["south", "west", "sixth"]);
 

@@ -213,7 +213,7 @@ pub(crate) enum NodeCommand {
     Enroll(NodeEnrollArgs),
     /// Replace a lost or distrusted node: reshare its keys, and propose the new quota holders
     #[command(
-        after_help = "Examples:\n  quorate node replace 3 --with 4 --dry-run\n  quorate node replace 3 --with 4 --person alice --credential key --signing-key people/alice.key"
+        after_help = "Examples:\n  quorate node replace 3 --with 4 --dry-run\n  quorate node replace 3 --with 4 --lost --person alice --credential key --signing-key people/alice.key"
     )]
     Replace(WithState<NodeReplaceArgs>),
     /// Propose to exclude a lost node permanently from the cluster, its monitoring and receipts
@@ -337,6 +337,10 @@ pub(crate) struct NodeReplaceArgs {
     /// The replacement node
     #[arg(long = "with", value_name = "NODE")]
     pub(crate) new: u16,
+    /// Also retire the node, so that nothing waits for it; only if its operator confirms that it is
+    /// gone or erased
+    #[arg(long, conflicts_with = "keys")]
+    pub(crate) lost: bool,
     /// Only this key; repeatable [default: every key of the node, which must all have one
     /// committee]
     #[arg(long = "key", value_name = "KEY")]

@@ -7,7 +7,6 @@ use quorate_core::id::KeyId;
 use quorate_policy::{
     cluster::ClusterFile,
     governance::Installed,
-    quota_holders::QuotaHolderHistory,
     records::{Moment, RecordSet},
     statement::Retirement,
 };
@@ -73,7 +72,6 @@ impl Governance {
         let Resources { cluster, store, .. } = resources;
         let current_nodes = cluster.nodes.iter().map(|node| node.index).collect();
         let node_sets = store.node_sets(current_nodes, clock::now_ms()).await?;
-        let history = quota_holders::History::new(node_sets);
         let documents = store.accepted_policies().await?;
         let actions = store.orders().await?;
 
@@ -85,7 +83,7 @@ impl Governance {
             links: Arc::clone(&resources.links),
             deadlines: Arc::clone(&resources.deadlines),
             stopping: resources.stopping.clone(),
-            policies: policies::RecordCache::load(cluster, documents, &actions, history)?,
+            policies: policies::RecordCache::load(cluster, documents, &actions, node_sets)?,
             replication: parking_lot::Mutex::default(),
             proposed_additions: proposals::ProposedAdditions::default(),
             voting: tokio::sync::Mutex::default(),
@@ -134,11 +132,6 @@ impl Governance {
         };
         let checked = records.check_key_is_no_vault(retirement, &PackageKeys(&key.package), &now);
         checked.map_err(|error| in_use(error.to_string()))
-    }
-
-    /// Returns the current and past quota holders.
-    pub(super) fn quota_holders(&self) -> Arc<QuotaHolderHistory> {
-        self.policies.quota_holders()
     }
 
     /// Loads the records that another coordinator has stored.

@@ -89,7 +89,7 @@ impl Supervisor {
         channel_events: broadcast::Receiver<Event>,
         exporter: Exporter,
     ) {
-        self.exclude_retired_nodes();
+        self.exclude_nodes();
         self.tasks.spawn(Arc::clone(self).follow_retirements());
         self.tasks.spawn(Arc::clone(self).follow_recoveries());
         self.tasks.spawn(Arc::clone(self).route_link_events(reports));

@@ -253,7 +253,7 @@ impl Link {
 
     /// The node's latest capacity; `None` before its first answer.
     pub(crate) fn capacity(&self) -> Option<SigningCapacity> {
-        *self.capacity.lock()
+        self.capacity.lock().clone()
     }
 
     /// Queries and stores the node's capacity.
@@ -265,7 +265,7 @@ impl Link {
         let node_reply::Kind::Capacity(capacity) = self.query(query, timeout).await? else {
             return Err(CallError::WrongKind);
         };
-        *self.capacity.lock() = Some(capacity);
+        *self.capacity.lock() = Some(capacity.clone());
         Ok(capacity)
     }
 

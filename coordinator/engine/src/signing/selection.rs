@@ -33,9 +33,10 @@ impl Signing {
         self.links.get(index).is_some_and(|link| !link.is_silent(self.config.answer_timeout))
     }
 
-    /// Returns the connected members of a key that are neither drained nor silent.
+    /// Returns the connected members of a key that may sign, and are neither drained nor silent.
     pub(super) fn members(&self, key: &Key) -> Vec<Arc<Link>> {
         let mut links = self.links.connected_members(&key.package);
+        links.retain(|link| self.links.may_sign(link.index()));
         links.retain(|link| {
             !link.is_silent(self.config.answer_timeout) && !self.is_drained(link.index())
         });

@@ -8,7 +8,6 @@ use quorate_core::{
     id::SessionId,
     testing::Committee,
 };
-use quorate_testkit::edit::EditText as _;
 use quorate_testkit::wait::Deadline;
 
 use super::*;

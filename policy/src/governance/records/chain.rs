@@ -19,6 +19,7 @@ use crate::rules::installed::key_history::KeyHistory;
 use crate::rules::installed::names::RemovedNames;
 use crate::rules::installed::senders::SenderHistory;
 use crate::rules::installed::{Change, Installed};
+use crate::rules::quota_holders::NamedHolders;
 
 /// A policy document that was accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +34,7 @@ pub struct Version {
     /// Its hash.
     pub hash: PolicyHash,
     /// The quota holders that it names.
-    pub quota_holders: Option<BTreeSet<u16>>,
+    pub quota_holders: NamedHolders,
     /// The time of its earliest consent, in Unix milliseconds.
     pub signed_ms: Option<u64>,
 }
@@ -294,7 +295,11 @@ impl VersionChain {
             effective_ms: in_force_ms,
             version: newest.document.version(),
             hash,
-            quota_holders: newest.document.quota_holders().cloned(),
+            quota_holders: NamedHolders {
+                version: hash,
+                nodes: newest.document.quota_holders().cloned(),
+                keeps_predecessor_open: newest.document.has_attested_holders(),
+            },
             signed_ms: consents.map(|signed| signed.statement().common().issued_ms).min(),
         });
 

@@ -17,7 +17,7 @@ use crate::base::toml_reader::Table;
 
 /// The values of the keys that a draft may omit, except for public keys and key ids.
 const STAND_INS: &str = r#"
-schema = 4
+schema = 5
 policy_id = "draft"
 version = 1
 cluster_id = "draft"

@@ -38,6 +38,14 @@ impl Default for Ledger {
 }
 
 impl Document {
+    /// Returns whether a node may release signature shares. With attested holders only a quota holder
+    /// may: nobody waits for any other node to learn of a new list, so it could sign under an old one.
+    #[must_use]
+    pub fn may_sign(&self, node: u16) -> bool {
+        let holders = self.quota_holders().filter(|_| self.has_attested_holders());
+        !self.retired_nodes.contains(&node) && holders.is_none_or(|holders| holders.contains(&node))
+    }
+
     /// Returns whether `[ledger]` chooses majority acknowledgements, which needs schema 4.
     #[must_use]
     pub const fn accepts_majority(&self) -> bool {

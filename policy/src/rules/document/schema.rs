@@ -12,16 +12,22 @@
 //! * Rolling limits count the fee that an attempt has, and not its transfer's cap.
 //! * Approvers can end a transfer's round. That and a retry need one approval that is not a
 //!   passkey's.
+//!
+//! Schema 5 has *attested holders*: the policy names its quota holders, only they sign, and a
+//! list of them ends only once its members have attested the version that replaces it.
 
 use super::Document;
 use crate::base::problem::{DocumentError, Problem, Problems};
 use crate::base::toml_reader::Value;
 
 /// The newest schema, which every first policy and every loosening must have.
-pub const CURRENT_SCHEMA: u8 = 4;
+pub const CURRENT_SCHEMA: u8 = 5;
 
 /// The first schema with the safe meanings.
 pub(super) const SAFE_SCHEMA: u8 = 4;
+
+/// The first schema with attested holders.
+const ATTESTED_HOLDERS_SCHEMA: u8 = 5;
 
 pub(super) fn read(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<u8> {
     let number = value.number(problems)?;
@@ -54,6 +60,12 @@ impl Document {
     #[must_use]
     pub const fn has_safe_meanings(&self) -> bool {
         self.schema >= SAFE_SCHEMA
+    }
+
+    /// Returns whether the document has the attested holders that came with schema 5.
+    #[must_use]
+    pub const fn has_attested_holders(&self) -> bool {
+        self.schema >= ATTESTED_HOLDERS_SCHEMA
     }
 
     /// Checks that the schema is not lower than that of `before`. A higher schema makes the

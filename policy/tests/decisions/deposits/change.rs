@@ -166,7 +166,7 @@ fn an_invalid_max_change_index_is_refused_with_its_cause() {
         ("index = 19", "index = 1000000", "from 19 to 999999"),
         ("index = 19", "index = '19'", "a whole number"),
         ("bitcoin:regtest", "ethereum:1", "not supported on ethereum:1"),
-        ("schema = 3", "schema = 2", "set schema = 4"),
+        ("schema = 3", "schema = 2", "set schema = 5"),
     ] {
         let error = Document::parse(valid.edit(old, new).as_bytes()).unwrap_err();
         assert!(error.to_string().contains(cause), "{error}");

@@ -154,7 +154,18 @@ impl Replication {
         }
         self.state.lock().governance.note_disagreements(disagreements);
         self.store_attestations().await;
+        // Transfers may wait for a list to close, so the peers are told before the next tick.
+        if self.governance.close_holder_lists().await? || self.awaits_holders() {
+            self.compare_records();
+        }
         Ok(unaccepted)
+    }
+
+    /// Returns whether some node keeps a replaced list of quota holders open.
+    fn awaits_holders(&self) -> bool {
+        let mut state = self.state.lock();
+        let now = state.now();
+        now.is_ok_and(|now| !state.limits.awaited_holders(&state.governance, now).is_empty())
     }
 
     /// Writes the attestations of peers to their file, if they list other records than before.
@@ -190,6 +201,11 @@ impl Replication {
             return;
         }
         drop(state);
+
+        // A member that has gone may have left its attestation with only one peer.
+        if self.awaits_holders() {
+            self.state.lock().governance.forget_summaries();
+        }
 
         // Newly dialled peers get the summary when their session begins.
         self.dialer.redial();

@@ -218,6 +218,7 @@ fn apply_record(
         }
         // These rows concern limits, and are read by [`quorate_node_state::limits`].
         SharingRecord::Blind { .. }
+        | SharingRecord::HolderListClosed { .. }
         | SharingRecord::Joined { .. }
         | SharingRecord::Inherited { .. } => {}
         SharingRecord::Nodes { .. } | SharingRecord::Late { .. } | SharingRecord::Lost { .. } => {}

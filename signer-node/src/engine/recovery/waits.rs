@@ -1,7 +1,8 @@
 //! Describes what and whom a restored or joining node waits for, in each of its three stages.
 //!
 //! First its peers or its operator vouch for its policy. Then its peers confirm that its shares are
-//! current. Last, it copies the idempotency keys of earlier requests.
+//! current. Last, it copies the idempotency keys of earlier requests. Any node may also wait for the
+//! members of a replaced list of quota holders.
 
 use std::collections::BTreeSet;
 
@@ -17,6 +18,20 @@ fn flags(nodes: &BTreeSet<u16>) -> String {
 }
 
 impl Recovery {
+    /// Names the nodes that keep a replaced list of quota holders open here, if there are any.
+    pub(crate) fn wait_for_holders(&self) -> Option<RecoveryWait> {
+        let mut state = self.state.lock();
+        let now = state.now().ok()?;
+        let awaited = state.limits.awaited_holders(&state.governance, now);
+        (!awaited.is_empty()).then(|| RecoveryWait {
+            node: self.local.index.get().into(),
+            stage: RecoveryStage::QuotaHolders.to_string(),
+            peers: awaited.into_iter().map(u32::from).collect(),
+            cause: "the earlier quota holders stay in force, and new ones do not count, until each earlier one has attested the change".to_owned(),
+            remedy: "start those nodes; if their operators confirm that they are gone or erased, retire them with `quorate node retire`".to_owned(),
+        })
+    }
+
     /// Returns the reasons for the stage that this node is in; none once it has caught up.
     pub(crate) fn waits(&self) -> Vec<RecoveryWait> {
         let wait = |stage: RecoveryStage, peers: &BTreeSet<u16>, cause: String, remedy: String| {

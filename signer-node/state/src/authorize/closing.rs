@@ -109,12 +109,8 @@ impl<S> State<S> {
     /// Returns whether this node has ceased to be a quota holder since a transfer was made. Its
     /// commitment then covers only its rounds; the present holders' quorum covers the key.
     fn is_former_holder(&self, transfer: &SignedIntent, now: Now) -> bool {
-        let was_holder_since = |since| {
-            let sets = self.limits.holder_sets(since, now.witnessed_time());
-            sets.iter().any(|holders| holders.contains(&self.local.index.get()))
-        };
         let first_use = now.to_witnessed(earliest_use(transfer.intent()));
-        was_holder_since(first_use) && !was_holder_since(now.witnessed_time())
+        self.limits.removed_at(now).is_some_and(|removed_at| first_use < removed_at)
     }
 
     /// Authenticates a transfer, so that the coordinator alone cannot use up idempotency keys. Its

@@ -30,7 +30,7 @@ use crate::keyring::known_key::KnownKey;
 use crate::refusal::NodeRefusal;
 use crate::requests::attempts::claims_of;
 use crate::requests::idempotency::Quorum;
-use crate::time::{IntentExt as _, MAX_SKEW, NowExt as _, WallTime};
+use crate::time::{IntentExt as _, MAX_SKEW, NowExt as _, TimeSpan, WallTime};
 
 /// Returns the earliest time, by this node's clock, at which any node may have acted on a transfer.
 ///
@@ -108,6 +108,21 @@ impl<S> State<S> {
             self.check_round_unsigned(now, round, obligations.is_strict)?;
         }
         Ok(quorum)
+    }
+
+    /// Returns whether a request is an attempt that still needs the list from which this node has
+    /// been removed, and whether the node knew all idempotency keys while it was in that list.
+    pub(crate) fn acknowledges_as_former_holder(&self, signed: &SignedIntent, now: Now) -> bool {
+        let Some(removed_at) = self.limits.removed_at(now) else { return false };
+        let informed_since = self.limits.informed_since_at(removed_at - TimeSpan::from_ms(1));
+        let knew_keys = informed_since
+            .is_some_and(|since| self.requests.knows_keys_before(&self.governance, since, now));
+
+        // The signers close the list shortly after this node's removal. Its own closing is no bound:
+        // the coordinator could put that off, and use its acknowledgements for a later list.
+        let needed_until = now.to_wall(removed_at) + MAX_SKEW;
+        let needs_list = |claim: &Claim| earliest_use(claim.transfer.intent()) < needed_until;
+        knew_keys && claims_of(signed).is_ok_and(|claims| claims.iter().any(needs_list))
     }
 
     /// Refuses a claim that relies on a retry without a conflict key: its approvers may have been

@@ -170,6 +170,11 @@ impl Governance {
         true
     }
 
+    /// Has every peer queried after its next summary, for the attestations of third nodes.
+    pub fn forget_summaries(&mut self) {
+        self.replication.summaries.clear();
+    }
+
     /// Encodes the digest of this node's records and its time for a peer.
     pub fn summary(&self, now: Option<Now>) -> Vec<u8> {
         let clock = now.map_or_else(Vec::new, |now| now.wall_ms.to_be_bytes().to_vec());

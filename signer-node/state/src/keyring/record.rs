@@ -8,9 +8,9 @@
 //! key's last row identifies the lineage that must be in the store.
 //!
 //! Each body starts with a byte for its kind and a key id, which is zeros if the row concerns no
-//! key; `CatchingUp` has its anchor there instead. The kinds are numbered as in `decode`. Times are
-//! Unix milliseconds, unless they are marked as *witnessed*: taken from the node's clock that
-//! cannot be set.
+//! key; `CatchingUp` and `HolderListClosed` have a policy hash there instead. The kinds are numbered
+//! as in `decode`. Times are Unix milliseconds, unless they are marked as *witnessed*: taken from the
+//! node's clock that cannot be set.
 //!
 //! A restored or joining node is *catching up* until its peers or its operator confirm which policy
 //! is in force. An *order* is a key operation that approvers have signed.
@@ -135,6 +135,9 @@ pub enum SharingRecord {
     /// At `at_ms`, the node learnt that it was reverted. Its audit log had the id `log`. From this
     /// row on, the store counts as restored from a backup at that time.
     Reverted { log: [u8; 16], at_ms: u64 },
+    /// At `at_ms` (witnessed time), the node closed the list of quota holders that the policy version
+    /// `replaced_by` has replaced.
+    HolderListClosed { replaced_by: [u8; 32], at_ms: u64 },
 }
 
 impl SharingRecord {
@@ -157,7 +160,9 @@ impl SharingRecord {
             Self::CatchingUp { .. } => Writer::new().u8(17).finish(),
             Self::CaughtUp { at_ms } => Writer::new().u8(18).u64(*at_ms).finish(),
             Self::Upgraded { .. } => Writer::new().u8(20).finish(),
-            Self::Discounted { .. } | Self::Reverted { .. } => self.encode(),
+            Self::Discounted { .. } | Self::Reverted { .. } | Self::HolderListClosed { .. } => {
+                self.encode()
+            }
             Self::Joined { key, position, .. } => sharing_header(11, key, *position).finish(),
             Self::Inherited { key, position, .. } => sharing_header(12, key, *position).finish(),
             Self::Retired { key, .. } => Writer::new().u8(4).fixed(key.as_bytes()).finish(),
@@ -238,6 +243,9 @@ impl SharingRecord {
             Self::Upgraded { at_ms } => Writer::new().u8(20).fixed(&[0; 32]).u64(*at_ms),
             Self::Reverted { log, at_ms } => {
                 Writer::new().u8(21).fixed(&[0; 32]).fixed(log).u64(*at_ms)
+            }
+            Self::HolderListClosed { replaced_by, at_ms } => {
+                Writer::new().u8(22).fixed(replaced_by).u64(*at_ms)
             }
             Self::Discounted { at_ms, nodes } => {
                 Writer::new().u8(19).fixed(&[0; 32]).u64(*at_ms).list(&encode_numbers(nodes))
@@ -332,6 +340,7 @@ impl SharingRecord {
             }
             20 if key == NO_KEY => Self::Upgraded { at_ms: reader.u64()? },
             21 if key == NO_KEY => Self::Reverted { log: reader.array()?, at_ms: reader.u64()? },
+            22 => Self::HolderListClosed { replaced_by: *key.as_bytes(), at_ms: reader.u64()? },
             _ => return Err(BAD),
         };
 
@@ -405,6 +414,7 @@ mod tests {
             SharingRecord::Blind { before_ms: 8 },
             SharingRecord::Late { before_ms: 8 },
             SharingRecord::Nodes { from_ms: 8, nodes: vec![1, 2] },
+            SharingRecord::HolderListClosed { replaced_by: [4; 32], at_ms: 9 },
             SharingRecord::Lost { nodes: vec![3] },
             SharingRecord::Upgraded { at_ms: 9 },
             SharingRecord::CatchingUp { anchor: [4; 32] },

@@ -224,10 +224,18 @@ impl Requests {
         now: Now,
     ) -> bool {
         // Requests may be signed without a node that is not a quota holder.
-        let Some(informed_since) = limits.informed_since(now) else {
-            return false;
-        };
+        let informed_since = limits.informed_since(now);
+        informed_since.is_some_and(|since| self.knows_keys_before(governance, since, now))
+    }
 
+    /// Returns whether this node knows the idempotency keys from before it became a quota holder or
+    /// was restored.
+    pub(crate) fn knows_keys_before(
+        &self,
+        governance: &Governance,
+        informed_since: WitnessedTime,
+        now: Now,
+    ) -> bool {
         // No key predates this node's knowledge, or all that do have expired or were copied.
         informed_since == WitnessedTime::ZERO
             || now.witnessed_time() - informed_since >= governance.key_retention(now)

@@ -174,7 +174,7 @@ impl Requests {
         if self.sync.cutoff != Some(cutoff) {
             self.sync = KeySyncProgress { cutoff: Some(cutoff), sources: BTreeMap::new() };
         }
-        let nodes = self.source_nodes(limits, cutoff);
+        let nodes = self.source_nodes(limits, limits.listed_since(now)?);
         let sources = &mut self.sync.sources;
         // A node that has left the cluster will not answer.
         sources.retain(|index, _| nodes.contains_key(index));
@@ -186,9 +186,10 @@ impl Requests {
         Some(queries.collect())
     }
 
-    /// Returns the other nodes of the cluster that were quota holders just before the cutoff.
-    fn source_nodes(&self, limits: &LimitState, cutoff: WitnessedTime) -> BTreeMap<u16, NodeId> {
-        let Some(holders) = limits.holders_at(cutoff - TimeSpan::from_ms(1)) else {
+    /// Returns the other nodes of the cluster that were quota holders just before this one was
+    /// listed or restored. The cutoff is later if their list stayed open.
+    fn source_nodes(&self, limits: &LimitState, listed_at: WitnessedTime) -> BTreeMap<u16, NodeId> {
+        let Some(holders) = limits.holders_at(listed_at - TimeSpan::from_ms(1)) else {
             return BTreeMap::new();
         };
         let nodes = self.local.roster.by_index().map(|(index, node)| (index.get(), node));

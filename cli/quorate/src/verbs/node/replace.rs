@@ -30,6 +30,21 @@ pub(super) async fn run(context: &Context, args: &NodeReplaceArgs) -> Result<Rep
     let cluster = context.cluster_file()?;
     let propose_holders = || Box::pin(replace_quota_holder(context, &client, args));
 
+    let connected: BTreeSet<u16> = client
+        .cluster_info()
+        .await?
+        .nodes
+        .iter()
+        .filter(|node| node.connected)
+        .filter_map(|node| u16::try_from(node.index).ok())
+        .collect();
+    // A retired node that still runs goes on signing under the old quota holders.
+    if args.lost && connected.contains(&args.old) {
+        let message = format!("node {} is connected, so it is not lost", args.old);
+        return Err(Fail::new(Exit::Conflict, message)
+            .hint("run the command without --lost, or have its operator erase the node first"));
+    }
+
     let committees = committees_of(&cluster, client.keys().await?, args)?;
     let Committee { members: held, keys } = match committees.as_slice() {
         [] => {
@@ -60,14 +75,6 @@ pub(super) async fn run(context: &Context, args: &NodeReplaceArgs) -> Result<Rep
         .hint("choose a node without one, or add one with `quorate node enroll`"));
     }
 
-    let connected: BTreeSet<u16> = client
-        .cluster_info()
-        .await?
-        .nodes
-        .iter()
-        .filter(|node| node.connected)
-        .filter_map(|node| u16::try_from(node.index).ok())
-        .collect();
     // The outgoing node does not deal: it is lost or not trusted.
     let dealers: BTreeSet<u16> =
         held.iter().copied().filter(|node| *node != args.old && connected.contains(node)).collect();

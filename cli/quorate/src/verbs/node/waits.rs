@@ -1,4 +1,4 @@
-//! Shows what and whom restored and joining nodes wait for.
+//! Shows what and whom nodes wait for, after a restore, a join or a change of the quota holders.
 
 use quorate_client::Client;
 use quorate_proto::{
@@ -69,7 +69,9 @@ impl Waits {
             for holder in key.holders.iter().filter(|holder| is_outdated(holder, key)) {
                 // A node has one wait: that of its earliest stage.
                 self.0.retain(|wait| {
-                    wait.node != holder.node || !wait.is(RecoveryStage::IdempotencyKeys)
+                    let is_later = wait.is(RecoveryStage::IdempotencyKeys)
+                        || wait.is(RecoveryStage::QuotaHolders);
+                    wait.node != holder.node || !is_later
                 });
                 if self.0.iter().all(|wait| wait.node != holder.node) {
                     self.0.push(outdated_share_wait(holder.node, key));
@@ -89,6 +91,7 @@ impl Waits {
                 Some(RecoveryStage::Governance) => "stage 1 of 3, governance",
                 Some(RecoveryStage::Sharing) => "stage 2 of 3, sharing",
                 Some(RecoveryStage::IdempotencyKeys) => "stage 3 of 3, idempotency keys",
+                Some(RecoveryStage::QuotaHolders) => "change of the quota holders",
                 None => &wait.stage,
             };
             let peers: Vec<String> = wait.peers.iter().map(|peer| format!("node {peer}")).collect();

@@ -1,87 +1,148 @@
-//! The history of quota holders: the nodes that a policy names, or else all nodes of the cluster
-//! file.
+//! The quota holders as the nodes see them, and the checks that every key keeps enough signers.
+//!
+//! A replaced list of quota holders stays in force at each node until that node has closed it. The
+//! nodes report those times, and the coordinator plans with them. From schema 5 on only quota holders
+//! sign, so a key needs a threshold of them among its members.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_policy::{quota_holders::QuotaHolderHistory, records::Version};
+use quorate_policy::{
+    document::{Document, PolicyHash},
+    governance::Installed,
+    quota_holders::{NamedHolders, QuotaHolderHistory},
+    records::Version,
+};
+use quorate_proto::v1::{Failure, FailureCode, SigningCapacity};
 
-type Nodes = BTreeSet<u16>;
+use super::{Governance, now};
+use crate::keys::Key;
 
-/// The node sets of past policies and cluster files, oldest first, each with the time from which it
-/// applies, in Unix milliseconds.
-#[derive(Clone, Debug, Default)]
-pub(super) struct History {
-    /// The nodes of the cluster file.
-    nodes: Vec<(u64, Nodes)>,
-    /// The quota holders that each policy names, if any.
-    named: Vec<(u64, Option<Nodes>)>,
+/// The node lists of past cluster files, oldest first, each with the time from which it applies, in
+/// Unix milliseconds.
+pub(super) type ClusterFiles = Vec<(u64, BTreeSet<u16>)>;
+
+/// Returns the history for these versions, given in order of acceptance. A version supersedes
+/// earlier ones that would have taken effect later. One that lacks its certificate has no time.
+pub(super) fn history(cluster_files: &ClusterFiles, versions: &[Version]) -> QuotaHolderHistory {
+    let mut named: Vec<(u64, NamedHolders)> = Vec::new();
+    for version in versions.iter().filter(|version| version.effective_ms < u64::MAX) {
+        named.retain(|(from_ms, _)| *from_ms <= version.effective_ms);
+        named.push((version.effective_ms, version.quota_holders.clone()));
+    }
+    QuotaHolderHistory::new(cluster_files, &named)
 }
 
-/// Returns the value that applies at `at_ms`. The first value also applies to all earlier times.
-fn at<T>(all: &[(u64, T)], at_ms: u64) -> Option<&T> {
-    let count = all.partition_point(|(from, _)| *from <= at_ms);
-    let latest = all.get(count.saturating_sub(1));
-    latest.map(|(_, value)| value)
+/// Returns the end of the list that a version has replaced; time zero if no node reports it.
+///
+/// The latest reports are left out, one fewer than the threshold. A restored node closes every list
+/// again, and a dishonest one can report any time.
+fn reported_end(reports: &[SigningCapacity], version: &PolicyHash, threshold: u16) -> u64 {
+    let ends = reports.iter().filter_map(|report| {
+        let mut ends = report.holder_list_ends.iter();
+        Some(ends.find(|end| end.replaced_by == version.as_bytes()[..])?.closed_ms)
+    });
+    let mut ends = Vec::from_iter(ends);
+    ends.sort_unstable();
+    ends.get(ends.len().saturating_sub(threshold.into())).copied().unwrap_or(0)
 }
 
-impl History {
-    /// Creates a history without policies.
-    pub(super) const fn new(nodes: Vec<(u64, Nodes)>) -> Self {
-        Self { nodes, named: Vec::new() }
-    }
+fn count_signers(document: &Document, members: &[u16]) -> usize {
+    members.iter().filter(|node| document.may_sign(**node)).count()
+}
 
-    /// Returns a copy without the policies.
-    pub(super) fn of_nodes(&self) -> Self {
-        Self::new(self.nodes.clone())
-    }
-
-    /// Replaces the policies with `versions`, given in order of acceptance. A version supersedes
-    /// earlier ones that would have taken effect later. One that lacks its certificate has no time.
-    pub(super) fn follow(&mut self, versions: &[Version]) {
-        self.named.clear();
-        for version in versions.iter().filter(|version| version.effective_ms < u64::MAX) {
-            let from_ms = version.effective_ms;
-            self.named.retain(|(from, _)| *from < from_ms);
-            self.named.push((from_ms, version.quota_holders.clone()));
+impl Governance {
+    /// Returns the current and past quota holders.
+    pub(in crate::engine) fn quota_holders(&self) -> Arc<QuotaHolderHistory> {
+        let mut history = self.policies.quota_holders();
+        let versions = Vec::from_iter(history.replacements(u64::MAX).map(|list| list.version));
+        if versions.is_empty() {
+            return history;
         }
+
+        let reports = Vec::from_iter(self.links.all().iter().filter_map(|link| link.capacity()));
+        for version in &versions {
+            let end_ms = reported_end(&reports, version, self.cluster.threshold);
+            Arc::make_mut(&mut history).close(version, end_ms);
+        }
+        history
     }
 
-    /// Combines policies and cluster files into the quota holders over time.
-    pub(super) fn quota_holders(&self) -> QuotaHolderHistory {
-        let of_nodes = self.nodes.iter().map(|(from, _)| *from);
-        let of_policies = self.named.iter().map(|(from, _)| *from);
-        let times: BTreeSet<u64> = of_nodes.chain(of_policies).collect();
-        let mut quota_holders = QuotaHolderHistory::default();
-        for time in times {
-            let named = at(&self.named, time).and_then(Option::as_ref);
-            if let Some(nodes) = named.or_else(|| at(&self.nodes, time)) {
-                quota_holders.change(time, nodes.clone());
+    /// Refuses a version under which a key that can sign today would have too few signers.
+    pub(super) fn check_keys_keep_signers(
+        &self,
+        before: Option<&Document>,
+        after: &Document,
+    ) -> Result<(), Failure> {
+        if !after.has_attested_holders() {
+            return Ok(());
+        }
+        for key in self.keys.all().iter().filter(|key| !key.ended) {
+            let members = self.member_numbers(key);
+            let can_sign =
+                |document: &Document| count_signers(document, &members) >= key.threshold();
+            if before.is_none_or(can_sign) && !can_sign(after) {
+                let message = format!(
+                    "key {} could no longer sign: only quota holders do, and fewer than {} of its members {members:?} are in [ledger] nodes",
+                    key.row.name,
+                    key.threshold()
+                );
+                return Err(Failure::new(FailureCode::Conflict, message)
+                    .hint("list more of its members there, or first reshare or retire the key"));
             }
         }
-        quota_holders
+        Ok(())
+    }
+
+    fn member_numbers(&self, key: &Key) -> Vec<u16> {
+        let members = key.package.nodes().values();
+        members.filter_map(|node| Some(self.links.roster().index(node)?.get())).collect()
+    }
+
+    /// Refuses a committee that could not sign under the policy in force, or under the pending one.
+    pub(in crate::engine) fn check_committee_can_sign(
+        &self,
+        members: &[u16],
+        threshold: u16,
+    ) -> Result<(), Failure> {
+        let records = self.records();
+        let now = now();
+        let policies = records.in_force(&now).into_iter().chain(records.pending(&now));
+        for document in policies.map(Installed::document) {
+            if document.has_attested_holders()
+                && count_signers(document, members) < threshold.into()
+            {
+                let message = format!(
+                    "the key could not sign under policy version {}: only quota holders do, and fewer than {threshold} of the nodes {members:?} are in its [ledger] nodes",
+                    document.version()
+                );
+                return Err(Failure::new(FailureCode::Conflict, message)
+                    .hint("choose other nodes, or first add these to [ledger] nodes"));
+            }
+        }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_policy::quota_holders::STILL_OPEN;
+    use quorate_proto::v1::HolderListEnd;
+
     use super::*;
 
-    fn nodes(all: &[u16]) -> Nodes {
-        all.iter().copied().collect()
-    }
-
     #[test]
-    fn quota_holders_come_from_policies_or_else_the_cluster_file() {
-        let mut history = History::new(vec![(0, nodes(&[1, 2, 3])), (500, nodes(&[1, 2, 3, 4]))]);
-        assert_eq!(history.quota_holders().at(100), Some(&nodes(&[1, 2, 3])));
-        assert_eq!(history.quota_holders().most(100, 600), 4);
-        // Nodes 1 and 2 hold quota throughout, and alone from the first policy on; later all nodes
-        // do.
-        history.named = vec![(200, Some(nodes(&[1, 2]))), (400, None)];
-        let quota_holders = history.quota_holders();
-        assert_eq!(quota_holders.since(1, 450), Some(0));
-        assert_eq!(quota_holders.most(100, 300), 2);
-        assert_eq!(quota_holders.since(3, 450), Some(400));
-        assert_eq!(quota_holders.since(4, 600), Some(500));
+    fn one_node_can_neither_close_a_list_nor_keep_it_open() {
+        let version = PolicyHash::from_bytes([7; 32]);
+        let end_by = |times: &[u64]| {
+            let report = |closed_ms: &u64| {
+                let end = HolderListEnd { replaced_by: vec![7; 32].into(), closed_ms: *closed_ms };
+                SigningCapacity { holder_list_ends: vec![end; 2], ..SigningCapacity::default() }
+            };
+            reported_end(&Vec::from_iter(times.iter().map(report)), &version, 2)
+        };
+        assert_eq!(end_by(&[STILL_OPEN, 5, STILL_OPEN]), STILL_OPEN);
+        assert_eq!(end_by(&[5, STILL_OPEN, 6]), 6);
+        assert_eq!(end_by(&[STILL_OPEN]), STILL_OPEN);
+        assert_eq!(end_by(&[]), 0);
     }
 }

@@ -177,6 +177,9 @@ impl KeyLifecycle {
         let threshold = if asked == 0 { self.cluster.threshold } else { asked };
         Params::new(threshold, parties)
             .map_err(|_| malformed("the threshold must be from 2 to the number of nodes"))?;
+        let all_nodes = Vec::from_iter(self.links.members().map(PartyIndex::get));
+        let committee = if nodes.is_empty() { &all_nodes } else { &nodes };
+        self.governance.check_committee_can_sign(committee, threshold)?;
 
         let mut request_id = [0; 32];
         // The id starts with the time, because a node restored from a backup refuses generations

@@ -109,7 +109,10 @@ impl Requests {
                 return Arc::clone(record);
             }
             let history = self.governance.quota_holders();
-            links.retain(|link| history.since(link.index(), clock::now_ms()).is_some());
+            let now_ms = clock::now_ms();
+            links.retain(|link| {
+                history.sets(now_ms, now_ms).any(|list| list.contains(&link.index()))
+            });
         }
 
         join_all(links.iter().map(|link| self.collect_acknowledgement(link, record))).await;
@@ -125,19 +128,21 @@ impl Requests {
         approved: &Approved,
         expected: &BTreeSet<u16>,
     ) -> bool {
-        let history = self.governance.quota_holders();
-        let Some(holders) = history.at(clock::now_ms()) else {
-            return true;
-        };
-
         let threshold = key.package.params().threshold().max(self.cluster.threshold);
         let is_strict = obligations(approved).is_some_and(|obligations| obligations.is_strict);
-        let quorum = acknowledgement_quorum(holders.len(), threshold, is_strict);
         let is_counted =
             |node: &&u16| record.receipts.contains_key(*node) || expected.contains(*node);
-        let acknowledged = holders.iter().filter(is_counted).count();
-        // The two counts cannot be added, because the signers may be the nodes that acknowledged.
-        acknowledged >= quorum || self.fewest_holders_among_signers(key, holders) >= quorum
+        let has_quorum = |holders: &BTreeSet<u16>| {
+            let quorum = acknowledgement_quorum(holders.len(), threshold, is_strict);
+            let acknowledged = holders.iter().filter(is_counted).count();
+            // The two counts cannot be added, because the signers may be the nodes that acknowledged.
+            acknowledged >= quorum || self.fewest_holders_among_signers(key, holders) >= quorum
+        };
+
+        // Signers demand a quorum of each list that is still open, too.
+        let now_ms = clock::now_ms();
+        let history = self.governance.quota_holders();
+        history.sets(now_ms, now_ms).all(has_quorum)
     }
 
     /// Returns the number of quota holders that every set of signers of this key includes.

@@ -14,22 +14,23 @@ use crate::{
 /// Maximum characters kept of a reason given by a node.
 const MAX_REASON_CHARS: usize = 256;
 
-/// The interval at which the retired nodes are read from the policy. A policy takes effect through
-/// an installation, another coordinator or the end of its delay; polling covers all three.
+/// The interval at which the signers and the retired nodes are read from the policy. A policy takes
+/// effect through an installation, another coordinator or the end of its delay; polling covers all.
 const RETIREMENT_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Supervisor {
-    /// Disconnects and refuses the nodes that the policy in force has retired.
-    pub(super) fn exclude_retired_nodes(&self) {
+    /// Disconnects and refuses the nodes that the policy in force has retired, and stops asking
+    /// those to sign that it does not let.
+    pub(super) fn exclude_nodes(&self) {
         if let Ok(policy) = self.governance.policy() {
-            self.links.set_retired(policy.document().retired_nodes());
+            self.links.follow_policy(policy.document());
         }
     }
 
     pub(super) async fn follow_retirements(self: Arc<Self>) {
         loop {
             tokio::select! {
-                () = tokio::time::sleep(RETIREMENT_INTERVAL) => self.exclude_retired_nodes(),
+                () = tokio::time::sleep(RETIREMENT_INTERVAL) => self.exclude_nodes(),
                 () = self.stopping.cancelled() => return,
             }
         }

@@ -237,7 +237,7 @@ impl Supervisor {
         nodes.filter(|node| !self.is_drained(*node)).collect()
     }
 
-    /// The available nodes that hold an active share of a key.
+    /// The available nodes that hold an active share of a key, and may sign.
     pub(super) fn available_members(&self, key: &Key, available: &[u16]) -> Vec<u16> {
         let active = self.key_lifecycle.active_on(key);
         let has_just_activated = |node: u16| {
@@ -246,7 +246,7 @@ impl Supervisor {
                     && link.is_ahead_of_status(&key.id(), key.epoch_and_attempt())
             })
         };
-        let nodes = available.iter().copied();
+        let nodes = available.iter().copied().filter(|node| self.links.may_sign(*node));
         nodes
             .filter(|node| active.contains(&u32::from(*node)) || has_just_activated(*node))
             .collect()

@@ -6,7 +6,7 @@ use askama::Template;
 use quorate_coordinator_engine::{clock, ending::Topic};
 use quorate_policy::{
     compare::describe,
-    document::{Document, Effect},
+    document::{CURRENT_SCHEMA, Document, Effect},
 };
 use quorate_proto::v1::Suspended;
 
@@ -57,7 +57,7 @@ struct Page {
     rules: Vec<Rule>,
     people: People,
     authority: [Fact; 4],
-    has_safe_meanings: bool,
+    has_current_schema: bool,
     governs: bool,
     may_withdraw: bool,
     suspensions: Vec<Fact>,
@@ -161,7 +161,7 @@ fn page(visit: &Visit, quorums: &[Quorum], ended: EndedList) -> Result<Page, Pro
             Fact::new(t.say("frame.freeze"), t.one("policy.anyone", t.list(&authority.freeze))),
             Fact::new(t.say("freeze.lift"), display::clause(t, &authority.unfreeze)),
         ],
-        has_safe_meanings: document.has_safe_meanings(),
+        has_current_schema: document.schema() == CURRENT_SCHEMA,
         governs: visit.may_propose(),
         may_withdraw: visit.may_withdraw(),
         vetoes: vetoes(visit),

@@ -94,7 +94,7 @@ fn a_token_that_counts_as_the_coin_is_no_unit() {
 #[test]
 fn budgets_need_schema_3_and_are_bounded_in_number() {
     for tables in [budget(&[DAILY]), PRICES.to_owned()] {
-        assert_refused(&text(&tables).edit("schema = 3", "schema = 2"), "schema", "set schema = 4");
+        assert_refused(&text(&tables).edit("schema = 3", "schema = 2"), "schema", "set schema = 5");
     }
 
     let many = |count: u8| {

@@ -71,15 +71,6 @@ pub(crate) struct LimitCheck<'a> {
     pub(crate) reached_at: WallTime,
 }
 
-/// Returns the time since which a node has been a quota holder; `None` if it is not one now.
-pub(crate) fn holder_since(
-    holders: &QuotaHolderHistory,
-    node: u16,
-    now: Now,
-) -> Option<WitnessedTime> {
-    holders.since(node, now.witnessed_ms).map(WitnessedTime::from_ms)
-}
-
 /// The quota shares of a request, as its ledger row states them.
 #[derive(Clone, Debug)]
 pub(crate) struct RowShares {
@@ -131,6 +122,17 @@ impl LimitCheck<'_> {
         self.holders.at(self.now.witnessed_ms).is_some_and(|holders| holders.contains(&node))
     }
 
+    /// Returns the time since which a node has been in every list of quota holders that is in force.
+    fn holder_since(&self, node: u16) -> Option<WitnessedTime> {
+        self.holders.since(node, self.now.witnessed_ms).map(WitnessedTime::from_ms)
+    }
+
+    /// Returns whether a quota holder is missing from some list of a counter's window.
+    fn is_newcomer(&self, node: u16, counter: &LimitCounter) -> bool {
+        let start = self.window_start(counter);
+        self.is_holder(node) && self.holder_since(node).is_none_or(|since| start < since)
+    }
+
     fn count_holders(&self, nodes: &BTreeSet<u16>) -> u16 {
         let count = nodes.iter().filter(|node| self.is_holder(**node)).count();
         u16::try_from(count).unwrap_or(u16::MAX)
@@ -149,9 +151,13 @@ impl LimitCheck<'_> {
         Divisor { holders, threshold: self.higher_threshold }
     }
 
-    fn current_divisor(&self, counter: &LimitCounter) -> Divisor {
+    fn window_start(&self, counter: &LimitCounter) -> WitnessedTime {
         let start_ms = window_start(self.now.wall_ms, counter.window());
-        self.divisor(self.now.to_witnessed(WallTime::from_ms(start_ms)))
+        self.now.to_witnessed(WallTime::from_ms(start_ms))
+    }
+
+    fn current_divisor(&self, counter: &LimitCounter) -> Divisor {
+        self.divisor(self.window_start(counter))
     }
 
     /// Returns the share that this node reserves under a limit, or `None` if too few holders reserve
@@ -161,8 +167,15 @@ impl LimitCheck<'_> {
         let needed = match self.role {
             _ if amount.is_zero() => QuotaShare::ZERO,
             LimitRole::Signer { signers, proofs } => {
+                // An honest newcomer has no quota. A dishonest one would enlarge a group of holders
+                // that reserved under the larger quota of an earlier list.
+                let mut signers = signers.clone();
+                signers.retain(|node| !self.is_newcomer(*node, counter));
+                let mut proven = proofs.shares(counter);
+                proven.retain(|node, _| !self.is_newcomer(*node, counter));
+
                 let divisor = self.current_divisor(counter);
-                self.signer_share(divisor, *amount, signers, &proofs.shares(counter))?
+                self.signer_share(divisor, *amount, &signers, &proven)?
             }
             LimitRole::ProofIssuer(asked) => self.asked_share(asked, counter, *amount),
         };
@@ -297,7 +310,7 @@ impl LimitCheck<'_> {
     ) -> Result<(), QuotaShare> {
         // Before this node was a quota holder, others had its quota and may have spent it. Before a
         // restore, it may have spent the quota itself.
-        let holder_since = holder_since(self.holders, self.own_index, self.now);
+        let holder_since = self.holder_since(self.own_index);
         if start < self.ledger.known_since(holder_since.unwrap_or(WitnessedTime::MAX)) {
             return Err(QuotaShare::ZERO);
         }

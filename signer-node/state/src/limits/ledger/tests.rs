@@ -393,7 +393,7 @@ fn equal_bytes_are_duplicates_only_for_the_same_sender() {
     let mut ledger = Ledger::default();
     let holders = three();
     let at = now(START_MS, START_MS);
-    let nonce = |sender: u8| quorate_policy::conflict::ConflictKey::Nonce {
+    let nonce = |sender: u8| ConflictKey::Nonce {
         chain: Chain::Ethereum(1),
         account: Address::Ethereum([sender; 20]),
         nonce: 0,

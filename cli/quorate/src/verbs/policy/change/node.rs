@@ -51,8 +51,8 @@ pub(in crate::verbs) async fn retire(
     change.finish(context, &args.change, edited).await
 }
 
-/// Proposes the new node as a quota holder in place of the old one. Returns `None` if the old node
-/// is no quota holder, or a pending version removes it.
+/// Proposes the new node as a quota holder in place of the old one, and retires a lost one. Returns
+/// `None` if the policy in force, or a pending version, leaves nothing to change.
 pub(in crate::verbs) async fn replace_quota_holder(
     context: &Context,
     client: &Client,
@@ -60,17 +60,23 @@ pub(in crate::verbs) async fn replace_quota_holder(
 ) -> Result<Option<Reply>, Fail> {
     let change = Change::fetch(context).await?;
     let draft = &change.draft;
-    let mut holders = quota_holders(draft.document(), client.cluster());
-    if draft.is_first() || !holders.remove(&args.old) {
+    let cluster = client.cluster();
+    let is_done = |document: &Document| {
+        let is_retired = document.retired_nodes().contains(&args.old);
+        !quota_holders(document, cluster).contains(&args.old) && (is_retired || !args.lost)
+    };
+    if draft.is_first() || is_done(draft.document()) {
         return Ok(None);
     }
-    holders.insert(args.new);
-
     if let Ok(info) = client.policy(draft.document().version()).await
-        && let Ok(pending) = Document::parse(&info.document)
-        && !quota_holders(&pending, client.cluster()).contains(&args.old)
+        && Document::parse(&info.document).is_ok_and(|pending| is_done(&pending))
     {
         return Ok(None);
+    }
+
+    let mut holders = quota_holders(draft.document(), cluster);
+    if holders.remove(&args.old) {
+        holders.insert(args.new);
     }
 
     let order = &args.order;
@@ -82,7 +88,19 @@ pub(in crate::verbs) async fn replace_quota_holder(
         )));
     }
 
-    let edited = set_quota_holders(draft, &holders)?;
+    let mut edited = set_quota_holders(draft, &holders)?;
+    if !args.lost {
+        edited.notes.push(format!(
+            "node {} takes over only once node {} has applied this version, so keep that node running; if it is gone or erased, run the command with --lost instead",
+            args.new, args.old
+        ));
+    } else if let Some(retirement) = Retirement::new(&edited, cluster, args.old)? {
+        edited = retirement.apply(&edited)?;
+        edited.notes.push(format!(
+            "sign only if the operator of node {} has confirmed that it is gone or erased; the status cannot show that, and a retired node that still runs counts as compromised",
+            args.old
+        ));
+    }
     let signer = ChangeArgs { signer: order.into(), ..ChangeArgs::default() };
     change.finish(context, &signer, edited).await.map(Some)
 }

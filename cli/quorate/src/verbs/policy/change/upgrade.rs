@@ -10,6 +10,7 @@ use crate::{
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, shell_word},
+    verbs::policy::check,
 };
 
 pub(in crate::verbs) async fn run(
@@ -30,6 +31,7 @@ pub(in crate::verbs) async fn run(
     let upgrade = Upgrade {
         highest_change_indices: args.highest_change_indices.clone(),
         acknowledgements: args.acknowledgements.into(),
+        cluster: check::cluster(context, enrolled.document()),
     };
     let reply = change.finish(context, &args.change, upgrade.apply(&enrolled)?).await?;
     Ok(reply.field("schema", CURRENT_SCHEMA.into()))

@@ -19,7 +19,10 @@ use quorate_proto::v1::{Failure, FailureCode};
 
 use super::{is_address_record, no_policy, signed_document};
 use crate::{
-    engine::governance::{decode_statement, quota_holders::History},
+    engine::governance::{
+        decode_statement,
+        quota_holders::{ClusterFiles, history},
+    },
     error::RunError,
 };
 
@@ -35,8 +38,8 @@ pub(super) struct CacheState {
     current: Option<Arc<Installed>>,
     /// The policy versions and restrictions.
     pub(super) rows: Vec<PolicyRow>,
-    history: History,
-    /// Derived from `history`.
+    cluster_files: ClusterFiles,
+    /// Derived from the records and `cluster_files`. No list in it is closed.
     quota_holders: Arc<QuotaHolderHistory>,
 }
 
@@ -109,7 +112,7 @@ impl RecordCache {
         cluster: &ClusterFile,
         rows: Vec<(PolicyRow, Bytes)>,
         actions: &[OrderRow],
-        history: History,
+        cluster_files: ClusterFiles,
     ) -> Result<Self, RunError> {
         let decoded = decode_records(&rows, actions)?;
         let records = RecordSet::restore(cluster.clone(), decoded).requiring_certificates();
@@ -123,7 +126,7 @@ impl RecordCache {
                 .map(|(row, _)| row)
                 .filter(|row| !is_address_record(row))
                 .collect(),
-            history,
+            cluster_files,
             quota_holders: Arc::default(),
         };
         state.update_derived();
@@ -140,8 +143,8 @@ impl RecordCache {
         rows: Vec<(PolicyRow, Bytes)>,
         actions: &[OrderRow],
     ) -> Result<(), Failure> {
-        let history = self.state().history.of_nodes();
-        let read = Self::load(cluster, rows, actions, history).map_err(|error| {
+        let cluster_files = self.state().cluster_files.clone();
+        let read = Self::load(cluster, rows, actions, cluster_files).map_err(|error| {
             Failure::new(FailureCode::Version, error.to_string()).hint("upgrade this coordinator")
         })?;
         *self.0.write() = read.0.into_inner();
@@ -152,7 +155,7 @@ impl RecordCache {
         self.0.read()
     }
 
-    /// Returns the current and past quota holders.
+    /// Returns the current and past quota holders, without the closings of lists.
     pub(in crate::engine::governance) fn quota_holders(&self) -> Arc<QuotaHolderHistory> {
         Arc::clone(&self.state().quota_holders)
     }
@@ -202,7 +205,6 @@ impl CacheState {
     /// Updates the values that are derived from the records.
     fn update_derived(&mut self) {
         self.current = None;
-        self.history.follow(self.records.versions());
-        self.quota_holders = Arc::new(self.history.quota_holders());
+        self.quota_holders = Arc::new(history(&self.cluster_files, self.records.versions()));
     }
 }

@@ -158,8 +158,8 @@ impl Governance {
             .hint("`quorate node status` shows what the node waits for; the coordinator then takes the policy from the nodes"))
     }
 
-    /// Refuses a document with a chain family that a node lacks, or a first risk gate
-    /// for which this coordinator has no address.
+    /// Refuses a document with a chain family that a node lacks, with too few signers for a key, or
+    /// with a first risk gate for which this coordinator has no address.
     pub(in crate::engine::governance) fn check_support(
         &self,
         before: Option<&Installed>,
@@ -170,6 +170,7 @@ impl Governance {
         let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();
         let quota_holders = after.quota_holders().cloned().unwrap_or_else(all_nodes);
         self.check_chain_support(&OptionalFamilies::of_policy(after), before, &quota_holders)?;
+        self.check_keys_keep_signers(before, after)?;
 
         let is_first_gate = after.gate().is_some() && before.and_then(Document::gate).is_none();
         if is_first_gate && self.config.gate.is_none() {

@@ -186,8 +186,11 @@ impl KeyLifecycle {
             KeyOperation::Export(export) => self.referenced_key(&export.key).map(drop),
             KeyOperation::Retire(retirement) => self.referenced_key(&retirement.key).map(drop),
             KeyOperation::Reshare(plan) => {
-                let members = plan.members.iter().map(|seat| seat.node);
-                self.check_not_retired(members.chain(plan.dealers.iter().copied()))?;
+                let members = Vec::from_iter(plan.members.iter().map(|seat| seat.node));
+                self.check_not_retired(members.iter().chain(&plan.dealers).copied())?;
+                if !plan.is_refresh() {
+                    self.governance.check_committee_can_sign(&members, plan.new_threshold)?;
+                }
                 for planned in &plan.keys {
                     let key = self.referenced_key(&planned.key)?;
                     reshare::ordered(

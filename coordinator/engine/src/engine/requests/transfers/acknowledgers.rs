@@ -27,6 +27,11 @@ fn lacks_acknowledgers(record: &Record) -> bool {
     record.status.reasons.iter().any(|reason| reason.code == TOO_FEW_HOLDERS)
 }
 
+/// Returns the earliest time at which any node may have acted on a transfer.
+const fn earliest_use_ms(created_ms: u64) -> u64 {
+    created_ms.saturating_sub(MAX_SKEW_MS.saturating_mul(2))
+}
+
 impl Requests {
     /// Returns an evaluator under which a transfer that meets the policy waits for missing nodes.
     pub(in crate::engine::requests) fn wait_for_acknowledgers(
@@ -114,7 +119,7 @@ impl Requests {
             Some(reasons.join("; "))
         };
 
-        let earliest_ms = created_ms.saturating_sub(MAX_SKEW_MS.saturating_mul(2));
+        let earliest_ms = earliest_use_ms(created_ms);
         let history = self.governance.quota_holders();
         let message = history.sets(earliest_ms, clock::now_ms()).find_map(shortage)?;
         Some(v1::Reason {
@@ -135,8 +140,18 @@ impl Requests {
             return Some("does not answer");
         }
 
+        let history = self.governance.quota_holders();
+        let now_ms = clock::now_ms();
         // The capacity of a former quota holder says nothing about its acknowledgements.
-        let holder_since_ms = self.governance.quota_holders().since(node, clock::now_ms())?;
+        if let Some(removed_ms) = history.removed_at(node, now_ms) {
+            let is_too_new = earliest_use_ms(created_ms) >= removed_ms.saturating_add(MAX_SKEW_MS);
+            return is_too_new.then_some("was removed, and never acknowledges so new a transfer");
+        }
+        let Some(holder_since_ms) = history.since(node, now_ms) else {
+            return Some(
+                "is new, and counts only once the earlier holders have attested the change",
+            );
+        };
         let Some(capacity) = link.capacity().filter(|capacity| capacity.knows_all_keys) else {
             return Some("is catching up");
         };
