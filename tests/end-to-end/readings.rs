@@ -56,8 +56,15 @@ async fn all_agree(world: &mut TestCluster) {
     // A node's certificate alone can neither take over the node's stream nor query summaries.
     let channel = faulty::dial(&world.cluster, 1).await;
     let mut reader = NodeReaderClient::new(channel.clone());
-    let _unproved = reader.offer(tokio_stream::pending()).await.expect("open");
-    assert!(reader.offer(tokio_stream::pending()).await.is_err());
+    let unmarked = reader.offer(tokio_stream::pending()).await.expect_err("an earlier release");
+    assert_eq!(unmarked.code(), tonic::Code::Unimplemented);
+    let stream = || {
+        let mut request = tonic::Request::new(tokio_stream::pending());
+        quorate_proto::metadata::summary_version::mark(request.metadata_mut());
+        request
+    };
+    let _unproved = reader.offer(stream()).await.expect("open");
+    assert!(reader.offer(stream()).await.is_err());
     let mut service = ReadingsClient::new(channel);
     let refusal = service.get_readings(v1::RequestQuery::default()).await;
     assert_eq!(refusal.expect_err("refused").code(), tonic::Code::PermissionDenied);

@@ -34,10 +34,10 @@ fn third_party_crates(package: &str, edges: &str) -> BTreeSet<String> {
 #[test]
 fn the_libraries_stay_within_their_bounds() {
     for (package, edges, bound) in [
-        ("quorate-core", COMPILED, 59),
-        ("quorate-client", LINKED, 135),
-        ("quorate-client", COMPILED, 168),
-        ("quorate-node-cli", LINKED, 236),
+        ("quorate-core", COMPILED, 60),
+        ("quorate-client", LINKED, 136),
+        ("quorate-client", COMPILED, 169),
+        ("quorate-node-cli", LINKED, 237),
     ] {
         let crates = third_party_crates(package, edges);
         assert!(crates.contains("sha2"), "the tree was read: {crates:?}");

@@ -4853,7 +4853,7 @@ pub mod operator_server {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignedReading {
-    /// begins with `quorate/reading/v1`; at most 16 KiB
+    /// begins with `quorate/reading/v2`; at most 16 KiB
     #[prost(string, tag = "1")]
     pub text: ::prost::alloc::string::String,
     /// 64 bytes, Ed25519 over the tagged hash of the text

@@ -77,7 +77,6 @@ pub(crate) struct Token {
 
 #[derive(Deserialize)]
 struct TokenKeys {
-    module: Text,
     token: Text,
     key: Text,
     pin_file: Option<PathBuf>,
@@ -92,10 +91,11 @@ impl Token {
         places: Places<'_>,
         timeout: Duration,
     ) -> Option<Self> {
-        let keys: TokenKeys = tables.read(table)?;
         // The path must be absolute, or the environment's library search path would choose the
         // module.
-        let module = Places::default().path(tables, table, "module", keys.module);
+        let module = tables.read_key::<Text>(table, "module");
+        let module = module.map(|module| Places::default().path(tables, table, "module", module));
+        let keys: TokenKeys = tables.read(table)?;
         let state = places.optional(tables, table, "state", keys.state);
         let pin = places.optional(tables, table, "pin_file", keys.pin_file).map(|file| {
             let folder = state.as_deref().or(places.state).or_else(|| file.parent());
@@ -103,7 +103,7 @@ impl Token {
             (file, folder)
         });
         let scheme = keys.mechanism.unwrap_or(Scheme::HmacSha256);
-        Some(Self { module, label: keys.token.0, key: keys.key.0, pin, scheme, timeout })
+        Some(Self { module: module?, label: keys.token.0, key: keys.key.0, pin, scheme, timeout })
     }
 
     pub(crate) fn files(&self) -> Vec<&Path> {

@@ -465,6 +465,7 @@ fn a_service_enrols_by_request_and_keeps_its_secrets_in_private_files() {
     assert!(config.watch.is_some() && files.iter().all(|file| file.is_file()));
 
     let local = "relayer init --role sweeper --ca custody --over 1~ETH";
+    assert_eq!(run_json(home.path(), &format!("{local} --every 0s")).status.code(), Some(2));
     run_ok(home.path(), local);
     let keys = || [text("w/watcher.key"), text("custody/clients/sweeper/sweeper.key")];
     let before = keys();

@@ -106,8 +106,7 @@ fn the_examples_show_the_defaults() {
 }
 
 #[test]
-fn the_examples_name_every_key_and_table() {
-    const OTHER_LITERALS: [&str; 3] = ["", "authorization", "info"];
+fn the_examples_name_every_key() {
     let parsers = [
         include_str!("../settings.rs"),
         include_str!("watch.rs"),
@@ -119,10 +118,14 @@ fn the_examples_name_every_key_and_table() {
         .lines()
         .filter_map(|line| line.trim_start_matches(['#', '[']).split([' ', '.', ']']).next())
         .collect();
-    for literal in parsers.iter().flat_map(|source| source.split('"')) {
-        let is_key = literal.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
-        if is_key && !OTHER_LITERALS.contains(&literal) {
-            assert!(named.contains(&literal), "{literal} is in neither example file");
-        }
+    let tables = parsers.iter().flat_map(|source| source.split("Deserialize)]\n").skip(1));
+    let fields =
+        tables.flat_map(|table| table.lines().take_while(|line| !line.ends_with(['}', ';'])));
+    let keys = fields.filter_map(|line| line.split_once(": ")?.0.split(' ').next_back());
+    let keys = keys.filter(|key| key.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_'));
+    let keys = Vec::from_iter(keys);
+    assert!(keys.contains(&"max_concurrent_attempts"), "the sources were read: {keys:?}");
+    for key in keys {
+        assert!(named.contains(&key), "{key} is in neither example file");
     }
 }

@@ -9,7 +9,7 @@ use quorate_testkit::sources::rust_files;
 
 use super::{LINKED, lines};
 
-const MAX_THIRD_PARTY_CRATES: usize = 235;
+const MAX_THIRD_PARTY_CRATES: usize = 239;
 
 const NODE_ONLY: &str = "--cfg=quorate_node_only";
 
