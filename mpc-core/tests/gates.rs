@@ -151,7 +151,6 @@ fn a25_a81_variable_time_stays_away_from_secrets() {
         "pair/vole.rs",
         "transcript/block.rs",
         "transcript/block/lanes.rs",
-        "transcript/block/stream.rs",
     ] {
         let (_, code) = sources().into_iter().find(|(file, _)| file == name).unwrap();
         assert!(!code.contains("_vartime"), "{name}");

@@ -33,7 +33,7 @@ fn the_example_shows_the_defaults() {
 fn insecure_or_ineffective_settings_are_refused() {
     for (table, said) in [
         ("", "http.tls is missing"),
-        ("listen = '0.0.0.0:80'; tls = 'none'", "loopback"),
+        ("tls = 'none'", "loopback"),
         ("tls = 'none'; origin = 'http://pay.test'", "http.origin must"),
         ("tls = 'proxy'; origin = 'http://localhost'", "http.origin must"),
         ("origin = 'https://pay.test/path'", "http.origin must"),
@@ -45,7 +45,7 @@ fn insecure_or_ineffective_settings_are_refused() {
         ("operators = 'erin'", "a list of strings"),
         ("console = 'no'", "true or false"),
     ] {
-        let problems = read(table).expect_err(table);
+        let problems = read(&format!("listen = '0.0.0.0:80'; {table}")).expect_err(table);
         assert!(problems.contains(said), "{table}: {problems}");
     }
 }
