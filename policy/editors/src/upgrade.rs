@@ -145,7 +145,10 @@ fn choose_acknowledgements(
 
     match choice {
         Acknowledgements::Majority => choice.write(editor)?,
-        // Such a policy has made its choice.
+        Acknowledgements::Strict if document.accepts_majority() => notes.push(
+            "the policy keeps acknowledgements = \"majority\", as a trial's draft once chose, so the relayer, the coordinator and one node together can pay a transfer twice; leave it with `quorate policy acknowledgements strict`".to_owned(),
+        ),
+        // Such a policy is strict already.
         Acknowledgements::Strict if document.has_safe_meanings() => {}
         Acknowledgements::Strict => notes.push(format!(
             "under schema {CURRENT_SCHEMA}, every transfer needs strict acknowledgements, so paying one twice takes a threshold of nodes"

@@ -53,6 +53,7 @@ fn an_upgrade_from_schema_4_changes_nothing_else() {
     assert_eq!(draft.text(), text);
     assert_eq!(reply["comparison"]["change"], "loosening");
     assert!(reply["notes"].to_string().contains("only the quota holders"), "{reply}");
+    assert!(reply["notes"].to_string().contains("policy acknowledgements strict"), "{reply}");
 
     let unnamed = with_schema(4, &text).edit("ledger.nodes = [1, 2, 3]\n", "");
     DraftFile::new(&unnamed).refuses(UPGRADE, 2, "cluster file is not available");
