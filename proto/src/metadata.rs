@@ -12,7 +12,3 @@ pub const STALLED_WALLET: &str = "quorate-stalled-wallet";
 /// VM snapshot check timed out.
 #[cfg(not(quorate_node_only))]
 pub const SNAPSHOT_TIMEOUT: &str = "quorate-snapshot-timeout";
-
-/// The metadata key in the response to a freeze or a suspension. Its value has the numbers of the
-/// nodes that do not have it yet, separated by commas.
-pub const LACKING_NODES: &str = "quorate-lacking-nodes";

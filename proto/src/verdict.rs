@@ -13,7 +13,7 @@ use quorate_policy::cluster::{ClusterFile, MAX_NODES};
 use quorate_policy::document::CURRENT_SCHEMA;
 
 pub use self::funding::{BackupShortage, ReportedShares};
-use crate::link::backups::backup_digest;
+use crate::link::backups::{backup_digest, confirmation_digest};
 use crate::v1::{BackupReport, FailedCheck, FitnessEvidence, NodeStatement, ShareBackup};
 
 mod funding;
@@ -109,8 +109,7 @@ impl Assessment {
         challenge: &[u8],
         evidence: &FitnessEvidence,
     ) -> Self {
-        let verified = |it: &NodeStatement| Some((it.node, verify(cluster, challenge, it)?));
-        let reports: Reports = evidence.statements.iter().filter_map(verified).collect();
+        let reports = verify_all(cluster, challenge, evidence, backup_digest);
 
         let mut assessment = Self::default();
         assessment.check_backups(&reports);
@@ -310,16 +309,45 @@ impl Assessment {
     }
 }
 
+/// Returns the nodes that have not confirmed the stop which the challenge names. A node without a
+/// valid report is among them, unless the others show that it is retired.
+#[must_use]
+pub fn unconfirming_nodes(
+    cluster: &ClusterFile,
+    challenge: &[u8],
+    evidence: &FitnessEvidence,
+) -> BTreeSet<u32> {
+    let mut reports = verify_all(cluster, challenge, evidence, backup_digest);
+    let mut nodes = BTreeSet::from_iter(reports.keys().copied());
+    reports.extend(verify_all(cluster, challenge, evidence, confirmation_digest));
+    nodes.extend(silent_nodes(cluster, &reports));
+    nodes
+}
+
+/// Computes what a node signs, from the cluster id, the challenge and the report.
+type Digest = fn(&str, &[u8], &[u8]) -> [u8; 32];
+
+fn verify_all(
+    cluster: &ClusterFile,
+    challenge: &[u8],
+    evidence: &FitnessEvidence,
+    digest: Digest,
+) -> Reports {
+    let verified = |it: &NodeStatement| Some((it.node, verify(cluster, challenge, it, digest)?));
+    evidence.statements.iter().filter_map(verified).collect()
+}
+
 /// Returns the report, if the node signed it for this cluster and challenge.
 fn verify(
     cluster: &ClusterFile,
     challenge: &[u8],
     statement: &NodeStatement,
+    digest: Digest,
 ) -> Option<BackupReport> {
     let node = cluster.nodes.iter().find(|node| u32::from(node.index) == statement.node)?;
     let identity = IdentityPublic::from_bytes(&node.identity).ok()?;
     let signature = <[u8; 64]>::try_from(&statement.signature[..]).ok()?;
-    let digest = backup_digest(cluster.cluster_id.as_str(), challenge, &statement.report);
+    let digest = digest(cluster.cluster_id.as_str(), challenge, &statement.report);
     if statement.report.len() > MAX_REPORT || !identity.verify(&digest, &signature) {
         return None;
     }

@@ -3,6 +3,7 @@
 mod addresses;
 mod pins;
 mod rules;
+mod stops;
 
 use std::{
     convert::Infallible,
@@ -24,6 +25,7 @@ use quorate_proto::{
     link::backups::backup_digest,
     v1::{
         BackupReport, FitnessEvidence, FitnessQuery, NodeStatement, PolicyInfo, WalletList,
+        address_book_server::AddressBookServer,
         fitness_client::FitnessClient,
         fitness_server::{Fitness, FitnessServer},
         members_server::MembersServer,
@@ -31,6 +33,7 @@ use quorate_proto::{
         proposals_server::ProposalsServer,
         readiness_server::ReadinessServer,
         recovery_server::RecoveryServer,
+        restrictions_server::RestrictionsServer,
     },
 };
 use quorate_tls::{acceptor, dial, identity::SpkiPin};
@@ -280,6 +283,8 @@ impl LyingCoordinator {
         let (incoming, _monitor) = acceptor::accept(listener, options).expect("a listener");
         let router = acceptor::server()
             .add_service(coordinator.clone())
+            .add_service(coordinator.forward::<AddressBookServer<()>>())
+            .add_service(coordinator.forward::<RestrictionsServer<()>>())
             .add_service(coordinator.forward::<MembersServer<()>>())
             .add_service(coordinator.forward::<OperatorServer<()>>())
             .add_service(coordinator.forward::<ProposalsServer<()>>())

@@ -23,6 +23,7 @@ use crate::{
     connect::Client,
     error::{Error, Fix},
     keys::PublicKey,
+    stops::{deliver_freeze, deliver_suspension},
 };
 
 /// The families whose feature of this crate is off, each with that feature. Other families need
@@ -279,11 +280,11 @@ impl Client {
     ///
     /// # Errors
     /// [`Fix::NotAuthorised`] when the statement is not by somebody who may freeze;
-    /// [`Fix::Conflict`] when the freeze has ended; [`Error::Retry`] when a threshold of nodes lack
-    /// it.
+    /// [`Fix::Conflict`] when the freeze has ended; [`Error::Retry`] when a threshold of nodes have
+    /// not signed that it is in force. It may then be in force all the same; to be sure, deliver it on
+    /// the nodes' hosts with `quorate node order`.
     pub async fn freeze(&self, statement: &SignedStatement) -> Result<v1::FreezeState, Error> {
-        let order = v1::OrderRequest { statements: vec![statement.encode().into()] };
-        self.call(|mut api| async move { api.freeze(order).await }).await
+        Ok(deliver_freeze(self, statement).await?.state)
     }
 
     /// Resumes signing, given the statements of the policy's unfreeze quorum.
@@ -302,8 +303,7 @@ impl Client {
     /// # Errors
     /// As [`Self::freeze`].
     pub async fn suspend(&self, statement: &SignedStatement) -> Result<v1::SuspendedList, Error> {
-        let order = v1::OrderRequest { statements: vec![statement.encode().into()] };
-        self.call(|mut api| async move { api.suspend(order).await }).await
+        Ok(deliver_suspension(self, statement).await?.state)
     }
 
     /// Exports all governance records with the nodes' attestations. Store them with the backups.

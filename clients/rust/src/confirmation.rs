@@ -183,10 +183,7 @@ impl Client {
     /// Returns the confirmed policy, and the shares that the nodes report with it.
     async fn confirm_policy(&self) -> Result<(Vec<u8>, ReportedShares), Error> {
         let document = self.policy(0).await?.document;
-        let mut challenge = [0; 32];
-        getrandom::fill(&mut challenge).map_err(|error| Retry::Unavailable {
-            message: format!("no random numbers: {error}"),
-        })?;
+        let challenge = random_challenge()?;
         let evidence = self.fitness_evidence(&challenge).await?;
 
         let hash = PolicyHash::of(&document);
@@ -238,6 +235,14 @@ impl Client {
         );
         Err(Retry::Unavailable { message }.into())
     }
+}
+
+/// Returns a challenge for the nodes' statements, so that no earlier statement verifies.
+pub(crate) fn random_challenge() -> Result<[u8; 32], Error> {
+    let mut challenge = [0; 32];
+    getrandom::fill(&mut challenge)
+        .map_err(|error| Retry::Unavailable { message: format!("no random numbers: {error}") })?;
+    Ok(challenge)
 }
 
 /// Returns the shortage of a wallet's backups. A wallet without a key, or on a chain that this build

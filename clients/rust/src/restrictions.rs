@@ -11,7 +11,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1;
 
-use crate::{admin::encode, connect::Client, error::Error};
+use crate::{admin::encode, connect::Client, error::Error, stops::confirm_document};
 
 /// An upper bound on a valid list. It allows for restrictions that former guardians left behind.
 const MAX_RESTRICTIONS: usize = RESTRICTION_QUOTA.restrictions * MAX_GUARDIANS * 8;
@@ -56,7 +56,7 @@ impl Client {
     ///
     /// # Errors
     /// The document or a signature is invalid, the signer's quota is used up, or the coordinator is
-    /// unavailable.
+    /// unavailable. As for a [freeze](Self::freeze), [`Error::Retry`] if the nodes do not confirm it.
     pub async fn restrict(
         &self,
         document: &[u8],
@@ -66,7 +66,11 @@ impl Client {
             document: document.to_vec().into(),
             signatures: encode(statements),
         };
-        self.call_restrictions(|mut api| async move { api.add_restriction(signed).await }).await
+        let answer =
+            self.call_restrictions(|mut api| async move { api.add_restriction(signed).await });
+        let mut added = answer.await?;
+        confirm_document(self, RecordId::of_text(document), &mut added.nodes).await?;
+        Ok(added)
     }
 
     /// Lists the active restrictions, oldest first.

@@ -1,9 +1,6 @@
 //! A stop succeeds only if fewer than a threshold of nodes lack it.
 
-use quorate_proto::{
-    metadata::LACKING_NODES,
-    v1::{self, Failure, FailureCode},
-};
+use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{
     cluster::{freeze, start},
@@ -11,7 +8,7 @@ use super::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_freeze_fails_without_nodes_and_its_repetition_names_those_that_lack_it() {
+async fn a_freeze_fails_without_nodes_and_succeeds_when_it_is_repeated() {
     let (cluster, running) = start("");
     cluster.install_policy(&running).await;
     let mut client = cluster.client(&running).await;
@@ -24,7 +21,7 @@ async fn a_freeze_fails_without_nodes_and_its_repetition_names_those_that_lack_i
     let _nodes =
         connect_all(&cluster, &running, [Script::Honest, Script::Thawed, Script::Honest]).await;
     let answer = client.freeze(order).await.expect("one node cannot sign");
-    assert_eq!(answer.metadata().get(LACKING_NODES).expect("the nodes"), "2");
+    assert_eq!(answer.into_inner().by, "erin");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use quorate_chain_access::{configured::Chains, time::now_ms};
 use quorate_client::{
-    Error, Fix, Retry,
-    stops::{deliver_freeze, unfrozen_nodes},
+    Client, Error, Fix, Retry,
+    stops::{self, deliver_freeze},
 };
 use quorate_policy::{
     chain::Chain,
@@ -14,7 +14,6 @@ use quorate_policy::{
     statement::{Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement, StatementHeader},
     time::format_utc,
 };
-use quorate_proto::v1::ClusterInfo;
 
 use super::{
     OpenIncident, StepError, Task, Wait, Watcher, events,
@@ -29,20 +28,21 @@ pub(super) struct Responder {
     /// Each chain with the number of endpoints that must agree.
     quorums: Vec<(Chain, usize)>,
     open_incident: OpenIncident,
-    /// A freeze that is signed but not delivered. Each new one would use up the guardian's quota.
-    undelivered: Option<SignedStatement>,
+    /// A freeze that the nodes have not confirmed, and its file. Each new one would use up the
+    /// guardian's quota.
+    undelivered: Option<(SignedStatement, PathBuf)>,
 }
 
 fn unavailable(error: impl std::fmt::Display) -> Error {
     Retry::Unavailable { message: error.to_string() }.into()
 }
 
-/// A new freeze is needless only if one is in force at the coordinator and at enough nodes. The
-/// nodes' statuses alone do not show that, because they may predate an unfreeze.
-fn is_frozen(info: &ClusterInfo, threshold: usize) -> bool {
+/// A new freeze is needless only if the nodes confirm one. The coordinator must report one too,
+/// because it may hold an unfreeze that has not reached them.
+async fn is_frozen(client: &Client) -> bool {
+    let state = client.cluster_info().await.ok().and_then(|info| info.freeze);
     // `lifts_ms` is zero unless an unfreeze is pending.
-    info.freeze.as_ref().is_some_and(|state| state.frozen && state.lifts_ms == 0)
-        && unfrozen_nodes(info).len() < threshold
+    state.is_some_and(|state| state.frozen && state.lifts_ms == 0) && stops::is_frozen(client).await
 }
 
 impl Responder {
@@ -92,30 +92,28 @@ impl Responder {
     async fn freeze(&mut self, watcher: &Watcher, incident: PathBuf) -> Result<bool, Error> {
         let client = &watcher.cluster.client;
         // A freeze that has expired, or was dated by a clock that was ahead, is signed again.
-        self.undelivered.take_if(|freeze| {
+        self.undelivered.take_if(|(freeze, _)| {
             freeze.statement().common().check_time(now_ms(), MAX_SKEW_MS).is_err()
         });
 
-        let statement = match &self.undelivered {
-            Some(statement) => statement.clone(),
+        let (statement, file) = match &self.undelivered {
+            Some(undelivered) => undelivered.clone(),
             None => {
                 let statement = Self::sign_freeze(watcher).await?;
-                // Operators can deliver this file to the nodes if the coordinator does not, or if
-                // it falsely reports a freeze.
+                // Operators can deliver this file to the nodes if the coordinator does not.
                 let name = format!("freeze-{}.statement", statement.statement().common().issued_ms);
-                if let Err(error) = std::fs::write(incident.join(name), statement.encode()) {
+                let file = incident.join(name);
+                if let Err(error) = std::fs::write(&file, statement.encode()) {
                     tracing::error!(
                         %error,
                         "failed to save the freeze in the incident directory"
                     );
                 }
 
-                let threshold = usize::from(client.cluster().threshold);
-                let info = client.cluster_info().await;
-                if info.is_ok_and(|info| is_frozen(&info, threshold)) {
+                if is_frozen(client).await {
                     return Ok(false);
                 }
-                self.undelivered.insert(statement).clone()
+                self.undelivered.insert((statement, file)).clone()
             }
         };
 
@@ -123,6 +121,13 @@ impl Responder {
         // The next step replaces a freeze that has ended or expired.
         if let Ok(_) | Err(Error::Fix(Fix::Conflict { .. } | Fix::Malformed { .. })) = delivered {
             self.undelivered = None;
+        }
+
+        if let Err(Error::Retry(_)) = delivered {
+            tracing::error!(
+                file = %file.display(),
+                "the freeze may be in force, but the nodes have not confirmed it; on each node's host, run `quorate node order --config node.toml --statement FILE`"
+            );
         }
 
         let lacking = delivered?.lacking;
@@ -169,33 +174,5 @@ impl Task for Responder {
         });
         answer.await?;
         Ok(Wait::None)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_proto::v1::{FreezeState, NodeInfo, NodeStatus};
-
-    use super::*;
-
-    #[test]
-    fn a_freeze_counts_only_if_the_coordinator_and_enough_nodes_report_it() {
-        let running = FreezeState::default();
-        let frozen = FreezeState { frozen: true, ..FreezeState::default() };
-        let lifting = FreezeState { lifts_ms: 1, ..frozen.clone() };
-        let node = |state: &FreezeState| NodeInfo {
-            status: Some(NodeStatus { freeze: Some(state.clone()), ..NodeStatus::default() }),
-            ..NodeInfo::default()
-        };
-        for (coordinator, nodes, expected) in [
-            (&frozen, [&frozen, &frozen, &running], true),
-            (&frozen, [&frozen, &lifting, &running], false),
-            (&running, [&frozen; 3], false),
-            (&lifting, [&frozen; 3], false),
-        ] {
-            let (freeze, nodes) = (Some(coordinator.clone()), nodes.map(node).into());
-            let info = ClusterInfo { freeze, nodes, ..ClusterInfo::default() };
-            assert_eq!(is_frozen(&info, 2), expected, "{info:?}");
-        }
     }
 }

@@ -14,7 +14,7 @@ use quorate_policy::{
 };
 use serde_json::json;
 
-use super::transfer::active_policy_and_hash;
+use super::{freeze::hint_document_bypass, transfer::active_policy_and_hash};
 use crate::{
     args::address::{AddressCommand, SubmitArgs},
     bounded,
@@ -93,10 +93,15 @@ async fn submit(
     record: &AddressRecord,
     statements: &[SignedStatement],
 ) -> Result<Reply, Fail> {
-    let outcome = client.submit_address_record(&record.render(), statements).await?;
-
     let id = record.id();
     let kind = record.kind();
+    let outcome = match client.submit_address_record(&record.render(), statements).await {
+        Err(error) if kind == RecordKind::Removal => {
+            return Err(hint_document_bypass(error.into()));
+        }
+        outcome => outcome?,
+    };
+
     let mut lines = vec![format!("accepted {}", record.summary()), format!("record   {id}")];
     if kind == RecordKind::Addition {
         lines.push(format!("usable   from {}", format_utc(outcome.effective_ms)));
@@ -128,7 +133,7 @@ async fn submit(
         "effective_ms": outcome.effective_ms, "nodes": nodes, "lacking": lacking,
     });
 
-    // The coordinator refuses a removal that too many nodes lack.
+    // A removal that too many nodes lack has already failed.
     let is_incomplete = kind == RecordKind::Addition && !lacking.is_empty();
     let exit = if is_incomplete { Exit::CheckFailed } else { Exit::Done };
     Ok(Reply::new(lines.join("\n"), json).exit(exit))

@@ -4,6 +4,7 @@
 pub(super) mod names;
 pub(super) mod opaque;
 mod readings;
+mod rejection;
 
 use std::path::Path;
 
@@ -210,6 +211,10 @@ pub(super) async fn send(
         Err(error) => return Err(explain_refusal(client, id, error.into()).await),
     };
 
+    if decision == Decision::Reject {
+        return Box::pin(rejection::confirm(client, id, &status, signed.person())).await;
+    }
+
     // A transfer's request stays announced until the transfer ends.
     let transfer = match transfer_of(&status) {
         Some(id) => client.transfer(id).await.ok(),
@@ -224,13 +229,7 @@ pub(super) async fn send(
         None => format!("the request is now {}", status.state),
     };
 
-    let human = format!(
-        "{} {} by {}; {state}\n{}",
-        if decision == Decision::Approve { "approved" } else { "rejected" },
-        id,
-        signed.person(),
-        status.why(),
-    );
+    let human = format!("approved {id} by {}; {state}\n{}", signed.person(), status.why());
     Ok(Reply::new(human, request::report::object(&status)))
 }
 

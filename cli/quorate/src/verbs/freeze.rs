@@ -2,9 +2,12 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_client::{Client, Error, stops::deliver_freeze};
+use quorate_client::{
+    Client, Error,
+    stops::{deliver_freeze, record_of},
+};
 use quorate_policy::{
-    records::{GovernanceRecord, RecordId},
+    records::RecordId,
     statement::{
         Freeze, MAX_LIFTED, NamedUnfreeze, SignedStatement, Statement, StatementHeader, Unfreeze,
     },
@@ -63,7 +66,7 @@ pub(super) fn with_lacking(mut reply: Reply, lacking: &[u32]) -> Reply {
     reply.field("lacking", json!(lacking))
 }
 
-/// Adds a hint on bypassing an unavailable coordinator to a failed freeze or suspension.
+/// Adds a hint on bypassing the coordinator to a freeze or suspension that is not confirmed.
 pub(super) fn hint_bypass(fail: Fail) -> Fail {
     match fail.exit {
         Exit::Unavailable => fail.hint(
@@ -71,6 +74,13 @@ pub(super) fn hint_bypass(fail: Fail) -> Fail {
         ),
         _ => fail,
     }
+}
+
+/// Like [`hint_bypass`], for a restriction, a removal or a tightening.
+pub(super) fn hint_document_bypass(fail: Fail) -> Fail {
+    fail.hint_if_unavailable(
+        "try again; or copy the document and its signatures (see --out) to each node's host, and run `quorate node order DOCUMENT --statement FILE --config node.toml` there",
+    )
 }
 
 /// Writes a freeze or suspension to a file, and explains how to deliver it.
@@ -91,10 +101,6 @@ pub(super) fn write_stop(
     );
     let json = json!({"statement": out.to_string_lossy(), "record": record.to_string(), "expires_ms": expires_ms});
     Ok(Reply::new(human, json))
-}
-
-fn record_of(signed: &SignedStatement) -> RecordId {
-    GovernanceRecord::Action(vec![signed.clone()]).id()
 }
 
 /// `quorate unfreeze`.

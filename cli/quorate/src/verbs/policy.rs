@@ -2,9 +2,11 @@
 
 use std::{path::Path, time::Duration};
 
-use quorate_client::{Client, Error, Fix};
+use quorate_client::{Client, Error, Fix, stops::confirm_document};
 use quorate_policy::{
     document::{Document, DocumentError, PolicyHash, incomplete::Draft},
+    governance::{Change, classify},
+    records::RecordId,
     time::format_utc,
 };
 use quorate_proto::v1::{NodePolicy, PolicyInfo};
@@ -12,6 +14,7 @@ use serde_json::{Value, json};
 
 use self::review::Baseline;
 use super::{
+    freeze::hint_document_bypass,
     proposal::read_statements,
     waiting::{MAX_IN_STATUS, Waiting},
 };
@@ -162,12 +165,17 @@ async fn activate(context: &Context, args: &PolicyActivateArgs) -> Result<Reply,
         client.install_policy(&file.bytes, &statements).await
     };
     let is_only_checked = args.dry_run && answer.is_ok();
-    let info = match answer {
+    let mut info = match answer {
         Ok(info) => info,
         Err(error) => {
             installed(&client, &file, &error).await.ok_or_else(|| refused(error, &args.document))?
         }
     };
+
+    if !is_only_checked {
+        let id = RecordId::of_text(&file.bytes);
+        confirm_tightening(&client, id, file.document.version(), &mut info.nodes).await?;
+    }
 
     let mut reply = policy_reply(&info).field("cancels", json!(cancels));
     for cancelled in cancels.iter().flatten() {
@@ -178,6 +186,34 @@ async fn activate(context: &Context, args: &PolicyActivateArgs) -> Result<Reply,
             .line("nothing was installed: `quorate policy activate` without --dry-run does that");
     }
     Ok(reply)
+}
+
+/// Has the nodes confirm an installed version, unless it is the first one or a loosening. A veto is
+/// a tightening.
+pub(super) async fn confirm_tightening(
+    client: &Client,
+    id: RecordId,
+    version: u64,
+    nodes: &mut Vec<NodePolicy>,
+) -> Result<(), Fail> {
+    if version <= 1 || Box::pin(change_of(client, id, version)).await == Some(Change::Loosen) {
+        return Ok(());
+    }
+    confirm_document(client, id, nodes).await.map_err(|error| hint_document_bypass(error.into()))
+}
+
+/// Classifies an installed version. The coordinator supplies both documents, so this returns `None`
+/// unless they have the right hashes.
+async fn change_of(client: &Client, id: RecordId, version: u64) -> Option<Change> {
+    let fetch = async |version| {
+        let bytes = client.policy(version).await.ok()?.document.to_vec();
+        Some(PolicyFile { document: Document::parse(&bytes).ok()?, bytes })
+    };
+    let next = fetch(version).await?;
+    let previous = fetch(version.saturating_sub(1)).await?;
+    let is_authentic =
+        RecordId::of_text(&next.bytes) == id && previous.is_followed_by(&next.document);
+    is_authentic.then(|| classify(&previous.document, &next.document).change)
 }
 
 /// Returns the cluster's copy of the document, if it was refused only because it is already

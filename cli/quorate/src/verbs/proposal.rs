@@ -1,7 +1,10 @@
 //! `quorate proposal`: the coordinator collects the signatures of a change, so that no file has to
 //! be passed around.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    slice,
+};
 
 use quorate_client::Client;
 use quorate_policy::statement::{Cancel, SignedStatement, Statement};
@@ -101,7 +104,8 @@ async fn open_all(
 
     let mut outcomes = Outcomes::default();
     for ((document, review), consent) in documents.iter().zip(&reviews).zip(consents) {
-        outcomes.add(client.open_proposal(document, &[consent]).await, Some(review))?;
+        let answer = client.open_proposal(document, slice::from_ref(&consent)).await;
+        outcomes.add(client, Some(consent.statement()), answer, Some(review)).await?;
     }
     outcomes.reply().map(Some)
 }
@@ -152,7 +156,9 @@ async fn open(context: &Context, args: &ProposalOpenArgs) -> Result<Reply, Fail>
     let baseline = Baseline::fetch(&client).await?;
     let review = baseline.review(context, &client, &document, &args.document).await?;
     let mut outcomes = Outcomes::default();
-    outcomes.add(client.open_proposal(&document, &statements).await, Some(&review))?;
+    let answer = client.open_proposal(&document, &statements).await;
+    let consent = statements.first().map(SignedStatement::statement);
+    outcomes.add(&client, consent, answer, Some(&review)).await?;
     outcomes.reply()
 }
 
@@ -295,7 +301,8 @@ async fn sign(context: &Context, args: &ProposalSignArgs) -> Result<Reply, Fail>
 
     let mut outcomes = Outcomes::default();
     for (review, consent) in reviews.iter().zip(&consents) {
-        outcomes.add(client.sign_proposal(consent).await, Some(review))?;
+        let answer = client.sign_proposal(consent).await;
+        outcomes.add(&client, Some(consent.statement()), answer, Some(review)).await?;
     }
     outcomes.reply()
 }
@@ -311,7 +318,8 @@ async fn send(context: &Context, args: &ProposalSendArgs) -> Result<Reply, Fail>
     for statement in &statements {
         // Another statement has just completed this quorum.
         if !outcomes.is_installed(statement.statement()) {
-            outcomes.add(client.sign_proposal(statement).await, None)?;
+            let answer = client.sign_proposal(statement).await;
+            outcomes.add(&client, Some(statement.statement()), answer, None).await?;
         }
     }
     outcomes.reply()

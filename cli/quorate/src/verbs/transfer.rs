@@ -98,13 +98,11 @@ async fn dispatch(context: &Context, command: TransferCommand) -> Result<Reply, 
     }
 }
 
-/// Returns the exit code and the meaning of a transfer's state after its cancellation.
+/// Returns the exit code and the meaning of a transfer's state after its cancellation or rejection.
 pub(super) const fn cancellation_outcome(status: &TransferStatus) -> (Exit, &'static str) {
     match status.state {
         _ if is_unpaid(status) => (Exit::Done, "The transfer is closed and unpaid."),
-        TransferState::Final => {
-            (Exit::Conflict, "The cancellation came too late: the transfer is paid.")
-        }
+        TransferState::Final => (Exit::Conflict, "It came too late: the transfer is paid."),
         _ => (
             Exit::Waiting,
             "The transfer is not closed: a signed transaction can still be confirmed. It is unpaid only once it is void or failed.",

@@ -1,6 +1,9 @@
 //! Calls about the address book and other known addresses.
 
-use quorate_policy::{chain::Address, statement::SignedStatement};
+use quorate_policy::{
+    chain::Address, document::address_book::record::RecordKind, records::RecordId,
+    statement::SignedStatement,
+};
 use quorate_proto::v1::{
     self, KnownAddressList, KnownAddressQuery, address_book_client::AddressBookClient,
     recipients_client::RecipientsClient,
@@ -8,7 +11,7 @@ use quorate_proto::v1::{
 use tonic::transport::Channel;
 
 use super::{Client, MAX_RESPONSE_BYTES};
-use crate::{admin::encode, error::Error};
+use crate::{admin::encode, error::Error, stops::confirm_document};
 
 impl Client {
     fn address_book(&self) -> AddressBookClient<Channel> {
@@ -54,6 +57,7 @@ impl Client {
     ///
     /// # Errors
     /// The document is invalid, signatures are invalid or missing, or the coordinator is unavailable.
+    /// As for a [freeze](Self::freeze), [`Error::Retry`] if the nodes do not confirm a removal.
     pub async fn submit_address_record(
         &self,
         document: &[u8],
@@ -63,7 +67,12 @@ impl Client {
             document: document.to_vec().into(),
             signatures: encode(statements),
         };
-        self.with_timeout(self.address_book().submit_address_record(signed)).await
+        let mut outcome =
+            self.with_timeout(self.address_book().submit_address_record(signed)).await?;
+        if RecordKind::of(document) == Some(RecordKind::Removal) {
+            confirm_document(self, RecordId::of_text(document), &mut outcome.nodes).await?;
+        }
+        Ok(outcome)
     }
 
     /// Lists the additions that a person signed and that still wait for their delay.

@@ -62,7 +62,7 @@ impl Client {
     /// # Errors
     /// The coordinator is unreachable.
     #[doc(hidden)]
-    pub async fn fitness_evidence(&self, challenge: &[u8; 32]) -> Result<FitnessEvidence, Error> {
+    pub async fn fitness_evidence(&self, challenge: &[u8]) -> Result<FitnessEvidence, Error> {
         let mut service = FitnessClient::new(self.channel.clone());
         let query = FitnessQuery { challenge: challenge.to_vec().into() };
         self.with_timeout(async move { service.get_fitness_evidence(query).await }).await

@@ -4,7 +4,6 @@ use futures_util::{StreamExt as _, stream::BoxStream};
 use quorate_coordinator_store::store::RequestId;
 use quorate_proto::{
     convert::protocol,
-    metadata::LACKING_NODES,
     v1::{self, Failure, quorate_server::Quorate},
 };
 use tokio_stream::wrappers::WatchStream;
@@ -16,16 +15,6 @@ type StatusStream = BoxStream<'static, Result<v1::RequestStatus, Status>>;
 
 pub(super) fn request_id(bytes: &[u8]) -> Result<RequestId, Failure> {
     Ok(protocol::request_id("request_id", bytes)?)
-}
-
-/// Names the nodes that lack a stop in the metadata, where clients read them.
-fn stop_response<T>(message: T, lacking: &[u32]) -> Response<T> {
-    let mut response = Response::new(message);
-    let numbers: Vec<String> = lacking.iter().map(u32::to_string).collect();
-    if let Ok(value) = numbers.join(",").parse() {
-        response.metadata_mut().insert(LACKING_NODES, value);
-    }
-    response
 }
 
 #[tonic::async_trait]
@@ -135,8 +124,8 @@ impl Quorate for Api {
     ) -> Result<Response<v1::FreezeState>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let statements = request.into_inner().statements;
-        let (state, lacking) = calls.freeze(statements).await?;
-        Ok(stop_response(state, &lacking))
+        let (state, _) = calls.freeze(statements).await?;
+        Ok(Response::new(state))
     }
 
     async fn unfreeze(
@@ -153,7 +142,7 @@ impl Quorate for Api {
         request: Request<v1::OrderRequest>,
     ) -> Result<Response<v1::SuspendedList>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let (suspended, lacking) = calls.suspend(request.into_inner().statements).await?;
-        Ok(stop_response(v1::SuspendedList { suspended }, &lacking))
+        let (suspended, _) = calls.suspend(request.into_inner().statements).await?;
+        Ok(Response::new(v1::SuspendedList { suspended }))
     }
 }

@@ -1,13 +1,16 @@
 //! The node's signed report on its backups, from which a verifier decides whether the cluster is
-//! fit for funds. It never touches the backup volume, which may hang.
+//! fit for funds. It also confirms stops. It never touches the backup volume, which may hang.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use prost::Message as _;
+use quorate_node_state::id::SubjectId;
 use quorate_node_state::keyring::known_key::{position_of, sharing_of};
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::link::backups::backup_digest;
+use quorate_policy::records::{GovernanceRecord, Moment, RecordId};
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::link::backups::{StopQuery, backup_digest, confirmation_digest};
 use quorate_proto::states::ShareState;
 use quorate_proto::v1::{BackupReport, BackupStatement, ShareBackup};
 
@@ -34,6 +37,9 @@ pub(crate) fn sign(
         is_beside_store: verified.is_beside_store,
         ..BackupReport::default()
     };
+
+    let is_confirmed = StopQuery::named_in(challenge).is_some_and(|stop| is_in_force(stop, state));
+    let digest = if is_confirmed { confirmation_digest } else { backup_digest };
 
     let mut state = state.lock();
     let now = state.now()?;
@@ -68,7 +74,40 @@ pub(crate) fn sign(
     drop(state);
 
     let report = report.encode_to_vec();
-    let digest = backup_digest(local.cluster.cluster_id.as_str(), challenge, &report);
+    let digest = digest(local.cluster.cluster_id.as_str(), challenge, &report);
     let signature = local.identity.sign(&digest);
     Ok(BackupStatement { report: report.into(), signature: signature.to_vec().into() })
+}
+
+/// Returns whether a stop is stored and in force at this node.
+fn is_in_force(stop: StopQuery<'_>, state: &SharedState) -> bool {
+    let (records, now) = {
+        let mut state = state.lock();
+        let Ok(now) = state.now() else { return false };
+        // A restart would lose a stop whose write has failed.
+        if state.governance.has_unwritten() {
+            return false;
+        }
+        (state.governance.shared(), Moment::from(now))
+    };
+    let holds =
+        |record: &GovernanceRecord| record.is_stop() && records.check_stop(record, &now).is_ok();
+
+    match stop {
+        StopQuery::AnyFreeze => records.unlifted_freezes().next().is_some(),
+        StopQuery::Record(id) => {
+            let id = RecordId::from_bytes(*id);
+            match records.accepted(&id) {
+                // A policy version holds unless another one has replaced it while it waited.
+                Some((record, _)) if record.version().is_some() => !records.vetoed().contains(&id),
+                Some((record, _)) => holds(record),
+                None => false,
+            }
+        }
+        StopQuery::Suspension(bytes) => SignedStatement::decode(bytes)
+            .is_ok_and(|signed| holds(&GovernanceRecord::Action(vec![signed]))),
+        StopQuery::Rejection(id) => {
+            state.lock().limits.ledger().is_non_signing_durable(&SubjectId::from_bytes(*id))
+        }
+    }
 }

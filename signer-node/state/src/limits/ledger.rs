@@ -302,7 +302,7 @@ impl Ledger {
     }
 
     /// Returns whether the row of a non-signing commitment is durable, so that it may be signed.
-    pub(crate) fn is_non_signing_durable(&self, subject: &SubjectId) -> bool {
+    pub fn is_non_signing_durable(&self, subject: &SubjectId) -> bool {
         self.non_signing.get(subject) == Some(&Durability::Durable)
     }
 

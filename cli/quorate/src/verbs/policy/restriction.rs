@@ -24,6 +24,7 @@ use crate::{
     offline::{COORDINATOR_TIMEOUT, Source},
     output::{Reply, printable, shell_word},
     people,
+    verbs::freeze::hint_document_bypass,
 };
 
 /// A restriction with its exact text.
@@ -178,7 +179,7 @@ impl PolicySession {
             (0, Exit::Waiting) => fail.hint(
                 "write it with --out FILE, have each approver sign it with `quorate policy sign FILE`, then run `quorate policy activate FILE`",
             ),
-            (0, _) | (_, Exit::Conflict) => fail,
+            (0, _) | (_, Exit::Conflict | Exit::Unavailable) => fail,
             (done, _) => fail.hint(format_args!(
                 "{done} of {} parts are in force; the same command submits the rest",
                 drafts.len()
@@ -201,7 +202,8 @@ impl Submissions {
         draft: &RestrictionDocument,
         statements: &[SignedStatement],
     ) -> Result<(), Fail> {
-        let added = client.restrict(&draft.bytes, statements).await?;
+        let added = client.restrict(&draft.bytes, statements).await;
+        let added = added.map_err(|error| hint_document_bypass(error.into()))?;
         let Restriction { record, measure, .. } = &draft.restriction;
         let lines = node_lines(&added.nodes);
         let nodes = node_objects(&added.nodes);

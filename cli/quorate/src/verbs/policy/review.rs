@@ -174,6 +174,11 @@ impl Review {
         }
     }
 
+    /// Returns whether it removes recipients from an address list.
+    pub(in crate::verbs) fn is_removal(&self) -> bool {
+        matches!(&self.subject, Subject::AddressRecord(record) if matches!(**record, AddressRecord::Removal(_)))
+    }
+
     /// Reviews the changes against `previous`, or the whole document if there is none.
     pub(super) async fn of_version(
         context: &Context,

@@ -1,8 +1,8 @@
 //! The reply to signatures that were sent: what is installed, and who must still sign the rest.
 
-use quorate_client::Error;
+use quorate_client::{Client, Error, stops::confirm_document};
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::statement::Statement;
+use quorate_policy::{records::RecordId, statement::Statement};
 use quorate_proto::v1::{NodePolicy, ProposalOutcome, WaitingItem};
 use serde_json::{Value, json};
 
@@ -10,7 +10,8 @@ use crate::{
     fail::{Exit, Fail},
     output::{Reply, printable},
     verbs::{
-        policy::{node_lines, node_objects, review::Review},
+        freeze::hint_document_bypass,
+        policy::{confirm_tightening, node_lines, node_objects, review::Review},
         waiting::{self, is_collecting, short_id},
     },
 };
@@ -66,9 +67,12 @@ impl Outcome {
 pub(super) struct Outcomes(Vec<Outcome>);
 
 impl Outcomes {
-    /// Records the coordinator's answer. A refusal names the proposals that were sent before it.
-    pub(super) fn add(
+    /// Records the coordinator's answer to a consent, and has the nodes confirm a stop that it
+    /// completes. A refusal names the proposals that were sent before it.
+    pub(super) async fn add(
         &mut self,
+        client: &Client,
+        consent: Option<&Statement>,
         answer: Result<ProposalOutcome, Error>,
         review: Option<&Review>,
     ) -> Result<(), Fail> {
@@ -88,8 +92,21 @@ impl Outcomes {
             return Err(Fail::new(Exit::Security, message));
         }
 
+        let mut nodes = outcome.nodes;
+        if let Some(Statement::Policy(consent)) = consent
+            && !is_collecting(&change)
+        {
+            let id = RecordId::from_bytes(consent.policy);
+            if review.is_some_and(Review::is_removal) {
+                let confirmed = confirm_document(client, id, &mut nodes).await;
+                confirmed.map_err(|error| hint_document_bypass(error.into()))?;
+            } else {
+                confirm_tightening(client, id, consent.version, &mut nodes).await?;
+            }
+        }
+
         self.0.retain(|earlier| earlier.change.id != change.id);
-        self.0.push(Outcome { change, nodes: outcome.nodes, review: review.map(Review::fields) });
+        self.0.push(Outcome { change, nodes, review: review.map(Review::fields) });
         Ok(())
     }
 

@@ -22,12 +22,17 @@ use quorate_policy::{
     payload::PayloadKind,
     statement::{SignedStatement, Statement, StatementHeader},
 };
-use quorate_proto::v1::{self, Failure, FailureCode};
+use quorate_proto::{
+    convert::reshare::{sharing_of, sharing_to_wire},
+    non_signing::NonSigningSubject,
+    v1::{self, Failure, FailureCode},
+};
 
-use super::{Requests, decode_stored_intent, summaries};
+use super::{Requests, decode_stored_intent, refunds::NODE_TIMEOUT, summaries};
 use crate::{
     clock,
     engine::governance::{decode_statement, verify_statement},
+    tasks::join_all,
 };
 
 /// The `decision` under which a blockhash is stored among a request's statements.
@@ -93,6 +98,10 @@ impl Requests {
         };
 
         if record.approvals.contains(&bytes) {
+            // A node may have been away the first time.
+            if vote == Some(Decision::Reject) {
+                self.enforce_rejection(&record).await;
+            }
             return Ok(record.status.clone());
         }
         if record.state != State::Announced {
@@ -131,7 +140,33 @@ impl Requests {
             .await
             .map_err(from_store)?;
         tracing::info!(request = %id, person = statement.person(), decision, "statement accepted");
-        self.status_after_closing(&self.apply_decision(decided, None)).await
+        let record = self.apply_decision(decided, None);
+        if vote == Some(Decision::Reject) {
+            self.enforce_rejection(&record).await;
+        }
+        self.status_after_closing(&record).await
+    }
+
+    /// Has the connected nodes commit never to sign a rejected raw request. The rejection then no
+    /// longer depends on the coordinator, and the nodes can confirm it. A transfer is closed instead.
+    async fn enforce_rejection(&self, record: &Record) {
+        if record.state != State::Denied || kind_of(record).is_some() {
+            return;
+        }
+        let Ok(signed) = decode_stored_intent(record) else { return };
+        let Some(key) = self.key_lifecycle.keys().of_intent(&signed) else { return };
+
+        let subject = &NonSigningSubject { signed, round: None };
+        let package = &key.package;
+        let links = self.links.all();
+        let asked = links.iter().map(|link| async move {
+            let sharing = sharing_to_wire(sharing_of(package));
+            let answer = link.request_non_signing_commitment(subject, sharing, NODE_TIMEOUT);
+            if let Err(error) = answer.await {
+                tracing::warn!(request = %record.id, node = link.index(), %error, "the node has not stored the rejection");
+            }
+        });
+        join_all(asked).await;
     }
 
     /// Checks that a vote is authorised, current and about this request. An approval may cover
