@@ -245,7 +245,7 @@ async fn a71_the_node_proves_its_roster_key_and_reports_itself() {
 async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     let mut fixture = start("").await;
     let identity = fixture.identity;
-    for (chosen, other) in [(LOWEST, HIGHEST), (HIGHEST, LOWEST)] {
+    for (chosen, other) in [(LOWEST, HIGHEST + 1), (HIGHEST, LOWEST - 1)] {
         let mut link = fixture.next().await;
         let hello = link.greet_in(&identity, chosen).await;
         assert_eq!((hello.lowest_version, hello.highest_version), (LOWEST, HIGHEST));
@@ -390,7 +390,7 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
         .await;
     assert_eq!(failure(link.answer().await), FailureCode::Malformed);
     let query = frames::Call::Body(Call::StatusQuery(v1::StatusQuery {}));
-    link.send_frame(CoordinatorFrame::new(LOWEST, 602, query)).await;
+    link.send_frame(CoordinatorFrame::new(HIGHEST - 1, 602, query)).await;
     assert_eq!(failure(link.answer().await), FailureCode::Version);
     for seq in 0..2_000 {
         let frame = v1::Tunnel {

@@ -39,7 +39,7 @@ fn the_node_has_no_mutant_switches() {
         if file.module.starts_with("engine") || file.module.starts_with("release") {
             // `engine` declares the module of the fuzz targets, which its tests also use.
             let code = file.code.replacen(
-                r#"cfg(any(test, feature = "fuzzing"))"#,
+                r#"any(test, feature = "fuzzing")"#,
                 "",
                 (file.module == *"engine").into(),
             );

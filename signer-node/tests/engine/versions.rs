@@ -146,14 +146,14 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
 
 #[tokio::test]
 async fn a_peer_without_a_common_version_gets_no_answers() {
-    const BARE_PAGE: [u8; 2] = [4, 5];
+    const PAGE: [u8; 2] = [4, 17];
     let mut cluster = Cluster::new().await;
     let mut nodes = [0, 1, 2];
     nodes.sort_by_key(|node| cluster.id(*node));
     let [node, later, _] = nodes;
     let mut peer = Later::of(&cluster, later, node);
     // The same query for idempotency keys, before and after the announcement.
-    let query = vec![4, 4, 0, 0];
+    let query = [&[4, 16][..], &[0; 10]].concat();
     peer.says = vec![query.clone(), versions(FRAME_VERSION + 1, FRAME_VERSION + 2), query];
     cluster.stop(later).await;
     let me = peer.me;
@@ -165,7 +165,7 @@ async fn a_peer_without_a_common_version_gets_no_answers() {
     cluster.call(node, Call::StartDkg(Cluster::order("hot", "ed25519"))).await.unwrap();
     let pages = || {
         let heard = heard.lock();
-        heard.iter().filter(|message| message.starts_with(&BARE_PAGE)).count()
+        heard.iter().filter(|message| message.starts_with(&PAGE)).count()
     };
     wait_for(|| (pages() > 0).then_some(())).await.expect("the first query is answered");
     tokio::time::sleep(Duration::from_millis(500)).await;
