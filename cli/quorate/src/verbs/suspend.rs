@@ -59,11 +59,9 @@ fn sign(context: &Context, args: &SuspendArgs, credential: &str) -> Result<Signi
     people::sign(context, &args.person, fresh, check)
 }
 
-/// Returns the names of a holder's credentials in the active policy, including suspended ones.
-async fn credentials_of(client: &Client, holder: &str) -> Result<Vec<String>, Fail> {
-    let policy = client.policy(ACTIVE_VERSION).await?;
-    let document = Document::parse(&policy.document).map_err(Fail::invalid)?;
-    Ok(credentials_in(&document, holder))
+/// Returns the names of a holder's credentials in a policy, including suspended ones.
+fn credentials_of(policy: &[u8], holder: &str) -> Result<Vec<String>, Fail> {
+    Ok(credentials_in(&Document::parse(policy).map_err(Fail::invalid)?, holder))
 }
 
 fn credentials_in(document: &Document, holder: &str) -> Vec<String> {
@@ -78,7 +76,12 @@ async fn suspend_all(context: &Context, args: &SuspendArgs) -> Result<Reply, Fai
     let holder = &args.holder;
     let signer = &args.person;
     let client = context.connect("client").await.map_err(freeze::hint_bypass)?;
-    let mut credentials = credentials_of(&client, holder).await?;
+    // The coordinator could omit a credential, but the known ones must be suspended in any case.
+    let confirmed = client.confirmed_policy().await;
+    let mut credentials = match &confirmed {
+        Ok(policy) => credentials_of(policy, holder)?,
+        Err(_) => credentials_of(&client.policy(ACTIVE_VERSION).await?.document, holder)?,
+    };
     // The signer's own credential goes last, because it signs the other suspensions.
     credentials.sort_by_key(|name| *holder == signer.person && *name == signer.credential);
 
@@ -110,6 +113,13 @@ async fn suspend_all(context: &Context, args: &SuspendArgs) -> Result<Reply, Fai
         let mut fail = freeze::hint_bypass(error.into());
         let failed = failed.join(", ");
         fail.message = format!("{holder} may still sign with {failed}: {}", fail.message);
+        return Err(fail);
+    }
+    if let Err(error) = confirmed {
+        let mut fail = freeze::hint_bypass(error.into());
+        let suspended = credentials.join(", ");
+        fail.message =
+            format!("{holder} may have credentials besides {suspended}: {}", fail.message);
         return Err(fail);
     }
 
@@ -162,7 +172,7 @@ async fn add_active(mut reply: Reply, client: &Client, holder: &str) -> Reply {
 async fn active_credentials(client: &Client, holder: &str) -> Result<Vec<String>, Fail> {
     // Unlike the answer to a suspension, this omits an earlier key that had the same name.
     let suspended = client.cluster_info().await?.suspended;
-    let mut names = credentials_of(client, holder).await?;
+    let mut names = credentials_of(&client.confirmed_policy().await?, holder)?;
     names.retain(|name| {
         !suspended.iter().any(|stop| stop.person == holder && stop.credential == *name)
     });

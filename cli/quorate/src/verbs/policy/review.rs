@@ -179,6 +179,11 @@ impl Review {
         matches!(&self.subject, Subject::AddressRecord(record) if matches!(**record, AddressRecord::Removal(_)))
     }
 
+    /// Returns whether it is a stop, or a version that follows another and loosens nothing.
+    pub(in crate::verbs) fn is_tightening(&self) -> bool {
+        self.is_removal() || (self.comparison.is_some() && !self.loosens)
+    }
+
     /// Reviews the changes against `previous`, or the whole document if there is none.
     pub(super) async fn of_version(
         context: &Context,

@@ -21,6 +21,8 @@ struct Outcome {
     nodes: Vec<NodePolicy>,
     /// The JSON fields of the review, if the change was reviewed on this machine.
     review: Option<[(&'static str, Value); 3]>,
+    /// Whether the review found a tightening.
+    is_tightening: bool,
 }
 
 impl Outcome {
@@ -64,7 +66,11 @@ impl Outcome {
 
 /// The latest state of each proposal that a subcommand has signed.
 #[derive(Default)]
-pub(super) struct Outcomes(Vec<Outcome>);
+pub(super) struct Outcomes {
+    sent: Vec<Outcome>,
+    /// The first stop that the nodes did not confirm. It must not keep later ones from being sent.
+    unconfirmed: Option<Fail>,
+}
 
 impl Outcomes {
     /// Records the coordinator's answer to a consent, and has the nodes confirm a stop that it
@@ -78,9 +84,9 @@ impl Outcomes {
     ) -> Result<(), Fail> {
         let outcome = answer.map_err(|error| {
             let mut fail = Fail::from(error);
-            if !self.0.is_empty() {
+            if !self.sent.is_empty() {
                 let sent =
-                    Vec::from_iter(self.0.iter().map(|sent| short_id(&sent.change))).join(" ");
+                    Vec::from_iter(self.sent.iter().map(|sent| short_id(&sent.change))).join(" ");
                 fail.message.push_str(&format!("; accepted before that: {sent}"));
             }
             fail
@@ -97,22 +103,29 @@ impl Outcomes {
             && !is_collecting(&change)
         {
             let id = RecordId::from_bytes(consent.policy);
-            if review.is_some_and(Review::is_removal) {
+            let confirmed = if review.is_some_and(Review::is_removal) {
                 let confirmed = confirm_document(client, id, &mut nodes).await;
-                confirmed.map_err(|error| hint_document_bypass(error.into()))?;
+                confirmed.map_err(|error| hint_document_bypass(error.into()))
             } else {
-                confirm_tightening(client, id, consent.version, &mut nodes).await?;
-            }
+                confirm_tightening(client, id, consent.version, &mut nodes).await
+            };
+            self.unconfirmed = self.unconfirmed.take().or(confirmed.err());
         }
 
-        self.0.retain(|earlier| earlier.change.id != change.id);
-        self.0.push(Outcome { change, nodes, review: review.map(Review::fields) });
+        self.sent.retain(|earlier| earlier.change.id != change.id);
+        let is_tightening = review.is_some_and(Review::is_tightening);
+        self.sent.push(Outcome {
+            change,
+            nodes,
+            review: review.map(Review::fields),
+            is_tightening,
+        });
         Ok(())
     }
 
     /// Returns whether the change that a statement consents to is recorded as complete.
     pub(super) fn is_installed(&self, statement: &Statement) -> bool {
-        let changes = self.0.iter().map(|outcome| &outcome.change);
+        let changes = self.sent.iter().map(|outcome| &outcome.change);
         changes.filter(|change| !is_collecting(change)).any(|change| match statement {
             Statement::Policy(consent) => change.id == consent.policy[..],
             Statement::Lift(_) | Statement::Unfreeze(_) => change.kind == "unfreeze",
@@ -121,18 +134,26 @@ impl Outcomes {
     }
 
     pub(super) fn reply(self) -> Result<Reply, Fail> {
+        if let Some(fail) = self.unconfirmed {
+            return Err(fail);
+        }
+
         let now_ms = now_ms()?;
         let mut exit = Exit::Done;
         let mut text = String::new();
         let mut objects = Vec::new();
         let mut open = Vec::new();
-        for outcome in self.0 {
+        for outcome in self.sent {
             text.push_str(&outcome.lines(now_ms));
             if outcome.change.kind == "policy" && outcome.refusals() > 0 {
                 exit = Exit::CheckFailed;
             }
             if is_collecting(&outcome.change) {
                 open.push(outcome.id_to_sign());
+                // Only the coordinator says that signatures are missing, so this is no success.
+                if outcome.is_tightening && exit == Exit::Done {
+                    exit = Exit::Waiting;
+                }
             }
             objects.push(outcome.into_object());
         }
