@@ -95,8 +95,8 @@ async fn a_lost_node_is_replaced_and_retired_in_one_version() {
     assert_eq!(*policy.retired_nodes(), BTreeSet::from([3]));
 
     // Without node 1, a payment needs the share, the quota and the acknowledgement of node 4.
-    let version = async || world.client.policy(IN_FORCE).await;
-    poll(version, |active| active.as_ref().is_ok_and(|active| active.version == 2)).await;
+    let version = async || world.client.policy(IN_FORCE).await.expect("a policy").version;
+    poll(version, |version| *version == 2).await;
     let has_spare = async || run_json(world.root(), "cluster status").stdout;
     let spare_nodes = |status: &Vec<u8>| {
         serde_json::from_slice::<Value>(status).is_ok_and(|status| status["spare"] == 1)
