@@ -4,12 +4,15 @@
 //! nodes report those times, and the coordinator plans with them. From schema 5 on only quota holders
 //! sign, so a key needs a threshold of them among its members.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use quorate_policy::{
-    document::{Document, PolicyHash},
+    document::Document,
     governance::Installed,
-    quota_holders::{NamedHolders, QuotaHolderHistory},
+    quota_holders::{NamedHolders, QuotaHolderHistory, Replacement},
     records::Version,
 };
 use quorate_proto::v1::{Failure, FailureCode, SigningCapacity};
@@ -34,12 +37,20 @@ pub(super) fn history(cluster_files: &ClusterFiles, versions: &[Version]) -> Quo
 
 /// Returns the end of the list that a version has replaced; time zero if no node reports it.
 ///
-/// The latest reports are left out, one fewer than the threshold. A restored node closes every list
-/// again, and a dishonest one can report any time.
-fn reported_end(reports: &[SigningCapacity], version: &PolicyHash, threshold: u16) -> u64 {
-    let ends = reports.iter().filter_map(|report| {
+/// Only its members' reports count, if there are any, because a node that joins or is restored closes
+/// every list again. The latest are left out, one fewer than the threshold, because a dishonest node
+/// can report any time.
+fn reported_end(
+    reports: &BTreeMap<u16, SigningCapacity>,
+    replaced: &Replacement<'_>,
+    threshold: u16,
+) -> u64 {
+    let has_members = reports.keys().any(|node| replaced.members.contains(node));
+    let counted =
+        reports.iter().filter(|(node, _)| !has_members || replaced.members.contains(node));
+    let ends = counted.filter_map(|(_, report)| {
         let mut ends = report.holder_list_ends.iter();
-        Some(ends.find(|end| end.replaced_by == version.as_bytes()[..])?.closed_ms)
+        Some(ends.find(|end| end.replaced_by == replaced.version.as_bytes()[..])?.closed_ms)
     });
     let mut ends = Vec::from_iter(ends);
     ends.sort_unstable();
@@ -53,18 +64,20 @@ fn count_signers(document: &Document, members: &[u16]) -> usize {
 impl Governance {
     /// Returns the current and past quota holders.
     pub(in crate::engine) fn quota_holders(&self) -> Arc<QuotaHolderHistory> {
-        let mut history = self.policies.quota_holders();
-        let versions = Vec::from_iter(history.replacements(u64::MAX).map(|list| list.version));
-        if versions.is_empty() {
+        let history = self.policies.quota_holders();
+        if history.replacements(u64::MAX).next().is_none() {
             return history;
         }
 
-        let reports = Vec::from_iter(self.links.all().iter().filter_map(|link| link.capacity()));
-        for version in &versions {
-            let end_ms = reported_end(&reports, version, self.cluster.threshold);
-            Arc::make_mut(&mut history).close(version, end_ms);
+        let links = self.links.all();
+        let reports = links.iter().filter_map(|link| Some((link.index(), link.capacity()?)));
+        let reports = BTreeMap::from_iter(reports);
+        let mut closed = QuotaHolderHistory::clone(&history);
+        for replaced in history.replacements(u64::MAX) {
+            let end_ms = reported_end(&reports, &replaced, self.cluster.threshold);
+            closed.close(&replaced.version, end_ms);
         }
-        history
+        Arc::new(closed)
     }
 
     /// Refuses a version under which a key that can sign today would have too few signers.
@@ -125,7 +138,7 @@ impl Governance {
 
 #[cfg(test)]
 mod tests {
-    use quorate_policy::quota_holders::STILL_OPEN;
+    use quorate_policy::{document::PolicyHash, quota_holders::STILL_OPEN};
     use quorate_proto::v1::HolderListEnd;
 
     use super::*;
@@ -133,16 +146,19 @@ mod tests {
     #[test]
     fn one_node_can_neither_close_a_list_nor_keep_it_open() {
         let version = PolicyHash::from_bytes([7; 32]);
+        let replaced = Replacement { version, members: &BTreeSet::from([1, 2, 3]), closed_ms: 0 };
         let end_by = |times: &[u64]| {
             let report = |closed_ms: &u64| {
                 let end = HolderListEnd { replaced_by: vec![7; 32].into(), closed_ms: *closed_ms };
                 SigningCapacity { holder_list_ends: vec![end; 2], ..SigningCapacity::default() }
             };
-            reported_end(&Vec::from_iter(times.iter().map(report)), &version, 2)
+            reported_end(&(1..).zip(times.iter().map(report)).collect(), &replaced, 2)
         };
         assert_eq!(end_by(&[STILL_OPEN, 5, STILL_OPEN]), STILL_OPEN);
         assert_eq!(end_by(&[5, STILL_OPEN, 6]), 6);
         assert_eq!(end_by(&[STILL_OPEN]), STILL_OPEN);
         assert_eq!(end_by(&[]), 0);
+        // Nodes 4 and 5 have joined since.
+        assert_eq!(end_by(&[5, 6, 7, 90, 91]), 6);
     }
 }

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 
 use quorate_client::Client;
-use quorate_policy::document::Document;
+use quorate_policy::document::{CURRENT_SCHEMA, Document};
 use quorate_policy_editors::{
+    acknowledgements::Acknowledgements,
     listed,
     node::{Retirement, quota_holders, set_quota_holders},
+    upgrade::Upgrade,
 };
 use quorate_proto::{
     states::{KeyStatus, Stateful as _},
@@ -88,7 +90,17 @@ pub(in crate::verbs) async fn replace_quota_holder(
         )));
     }
 
-    let mut edited = set_quota_holders(draft, &holders)?;
+    // A loosening needs the current schema, and a version of its own would cost a second delay.
+    let mut edited = draft.clone();
+    if draft.document().schema() < CURRENT_SCHEMA {
+        let upgrade = Upgrade {
+            highest_change_indices: Vec::new(),
+            acknowledgements: Acknowledgements::Strict,
+            cluster: Some(cluster.clone()),
+        };
+        edited = upgrade.apply(draft)?;
+    }
+    edited = set_quota_holders(&edited, &holders)?;
     if !args.lost {
         edited.notes.push(format!(
             "node {} takes over only once node {} has applied this version, so keep that node running; if it is gone or erased, run the command with --lost instead",
