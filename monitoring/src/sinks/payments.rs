@@ -247,6 +247,9 @@ struct PaymentKeys {
 fn event_types<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<&'static EventType>, D::Error> {
     let all = Vec::from_iter(EVENT_TYPES.iter().map(|kind| kind.name)).join(", ");
     list(input, format_args!("types of events ({all})"), |name| {
+        // Stored configurations have the two names that this type had in 0.2.0.
+        let is_renamed = matches!(name, "transfer.void" | "transfer.failed");
+        let name = if is_renamed { "transfer.unverified" } else { name };
         EVENT_TYPES.iter().find(|kind| kind.name == name)
     })
 }

@@ -182,7 +182,7 @@ async fn no_event_says_that_a_transfer_is_unpaid() {
             host.log.append(ended);
         }
         host.log.flush().await.unwrap();
-        let settings = format!("format = '{format}'\nevents = ['transfer.unverified']");
+        let settings = format!("format = '{format}'\nevents = ['transfer.void']");
         caught_up(&host.hook(&server, &settings)).await;
 
         let bodies = bodies(&server);
