@@ -10066,7 +10066,7 @@ pub struct RecoveryWait {
     /// the node that waits
     #[prost(uint32, tag = "1")]
     pub node: u32,
-    /// governance | sharing | idempotency_keys
+    /// governance | sharing | idempotency_keys | quota_holders
     #[prost(string, tag = "2")]
     pub stage: ::prost::alloc::string::String,
     /// the nodes that it waits for

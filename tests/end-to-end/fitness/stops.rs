@@ -1,6 +1,6 @@
 //! A stop succeeds only on the nodes' signed word, and takes effect without it too.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
 use cli::people;
 use quorate_client::{
@@ -16,7 +16,7 @@ use super::LyingCoordinator;
 use crate::{
     offline::by,
     verbs::{run_ok, text_of},
-    world::TestCluster,
+    world::{TestCluster, start_cluster},
 };
 
 /// The amount above which a payment waits for approvals.
@@ -106,20 +106,21 @@ async fn nodes_confirm_only_the_stops_that_are_in_force() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_coordinator_cannot_leave_out_a_credential_or_keep_a_veto_open_unnoticed() {
-    let world = TestCluster::new(1_000 * LARGE, LARGE).await;
-    let (root, alice) = (world.root(), by("alice"));
-    let coordinator = LyingCoordinator::start(&world.cluster).await;
-    let mut forged = world.client.policy(0).await.expect("the policy");
+    let (cluster, _dir) = start_cluster().await;
+    let sample = &cluster.made().sample;
+    let needs_two = sample.render().edit("min = 1 }] }", "min = 2 }] }");
+    cluster.install_text(sample, &needs_two).await.expect("the policy");
+    let client = cluster.client("client").await.expect("a client");
+    let (root, alice) = (cluster.layout().root(), by("alice"));
+
+    let coordinator = LyingCoordinator::start(&cluster).await;
+    let mut forged = client.policy(0).await.expect("the policy");
     forged.document = [&forged.document[..], b"\n# Another text\n"].concat().into();
     *coordinator.policy.lock() = Some(forged);
     let said = text_of(root, &format!("suspend carol --all {alice} --cluster lying.toml"), 6);
     assert!(said.contains("carol may have credentials besides key"), "{said}");
-    assert_eq!(world.client.cluster_info().await.expect("a status").suspended.len(), 1);
+    assert_eq!(client.cluster_info().await.expect("a status").suspended.len(), 1);
 
-    run_ok(root, "policy edit two.toml --no-editor");
-    let draft = fs::read_to_string(root.join("two.toml")).expect("the draft");
-    fs::write(root.join("two.toml"), draft.edit("min = 1 }] }", "min = 2 }] }")).expect("written");
-    run_ok(root, &format!("proposal open two.toml {alice} --yes"));
     run_ok(root, "policy edit veto.toml --no-editor");
     text_of(root, &format!("proposal open veto.toml {alice} --yes"), 5);
 }
