@@ -34,7 +34,9 @@ fn shares_and_the_signer_have_no_runtime_store_clock_or_randomness() {
 #[test]
 fn the_node_has_no_mutant_switches() {
     for file in sources() {
-        // Test modules are not read, so this also shows that the simulator is one.
+        // The simulator may appear only as a test module.
+        let declaration = "#[cfg(test)]\n#[path = \"../simulator/simulator.rs\"]\nmod simulator;";
+        let file = SourceFile { code: file.code.replace(declaration, ""), ..file };
         assert_eq!(file.find_any("simulator"), None, "in {:?}", file.module);
         if file.module.starts_with("engine") || file.module.starts_with("release") {
             // `engine` declares the module of the fuzz targets, which its tests also use.

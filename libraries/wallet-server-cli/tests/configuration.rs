@@ -36,10 +36,10 @@ async fn wrong_settings_are_refused_by_name() {
         ("\"wallet\"", "[\"a\", 1]", "login.audience must be a non-empty string"),
         ("namespace = \"", "namespace = \"\\u0000", "login.namespace has a space"),
         ("namespace", "moved_to", "login.namespace is missing"),
-        ("app.example", "app.example/", "is not an origin"),
-        ("https://app.example", "*", "is not an origin"),
+        ("app.example", "app.example/", "origins must list origins"),
+        ("https://app.example", "*", "origins must list origins"),
         ("[login]", "[hook]\nundecoded = \"hook\"\n[login]", "hook.url is missing"),
-        ("[login]", "[tls]\ncert = \"a\"\n[login]", "needs both cert and key"),
+        ("[login]", "[tls]\ncert = \"a\"\n[login]", "tls.key is missing"),
         ("[login]", "[vault]\npath = \"a\"\nurl_file = \"b\"\n[login]", "either path"),
     ] {
         installation.write_secret(CONFIG, &valid);

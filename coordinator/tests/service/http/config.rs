@@ -41,9 +41,9 @@ fn insecure_or_ineffective_settings_are_refused() {
         ("tls = 'proxy'", "http.proxies must"),
         ("tls = 'proxy'; client_certificates = true", "client_certificates needs"),
         ("tls = 'files'", "http.key is missing"),
-        ("cors_origins = ['*']", "is not an origin"),
+        ("cors_origins = ['*']", "must list origins"),
         ("operators = 'erin'", "a list of strings"),
-        ("console = 'no'", "true or false"),
+        ("console = 'no'", "must be a boolean"),
     ] {
         let problems = read(&format!("listen = '0.0.0.0:80'; {table}")).expect_err(table);
         assert!(problems.contains(said), "{table}: {problems}");
