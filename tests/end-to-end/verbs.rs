@@ -463,6 +463,20 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
 }
 
 #[test]
+fn an_upgrade_names_the_nodes_of_the_cluster_file_as_quota_holders() {
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let dir = init_cluster(home.path());
+    let generated = std::fs::read_to_string(dir.join("policy.toml")).expect("the first policy");
+    let old = generated.edit("schema = 5", "schema = 4").edit("[ledger]\nnodes = [1, 2, 3]\n", "");
+    std::fs::write(dir.join("old.toml"), old).expect("written");
+
+    run_ok(&dir, "policy upgrade --acknowledgements majority --draft old.toml");
+    let upgraded = std::fs::read_to_string(dir.join("old.toml")).expect("the draft");
+    assert!(upgraded.contains("nodes = [1, 2, 3]"), "{upgraded}");
+    assert!(upgraded.contains("acknowledgements = \"majority\""), "{upgraded}");
+}
+
+#[test]
 fn lint_warns_of_an_old_schema_and_notes_a_sole_group() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let dir = init_cluster(home.path());
@@ -472,7 +486,7 @@ fn lint_warns_of_an_old_schema_and_notes_a_sole_group() {
         expect_exit(&quorate(&dir, &["policy", "lint", "--strict", "draft.toml"]), 0)
     };
 
-    let old = generated.edit("schema = 5", "schema = 3").edit("\nacknowledgements", "\n#");
+    let old = generated.edit("schema = 5", "schema = 3");
     std::fs::write(dir.join("old.toml"), old).expect("written");
     let said = expect_exit(&quorate(&dir, &["policy", "lint", "--strict", "old.toml"]), 11);
     assert!(said.contains("quorate policy upgrade"), "{said}");

@@ -77,6 +77,8 @@ impl Upgrade {
     /// A change index or the cluster file is missing, or too few governors have a key that is not a
     /// passkey.
     pub fn apply(&self, draft: &Draft) -> Result<Draft, EditError> {
+        // This is an edit of its own, because a later step may need the table that it adds.
+        let draft = &name_quota_holders(draft, self.cluster.as_ref())?;
         let document = &draft.document;
         let mut notes = draft.notes.clone();
 
@@ -87,7 +89,6 @@ impl Upgrade {
                 notes.extend(start_delays_at_approval(editor, document)?);
                 notes.extend(lengthen_expiries(editor, document)?);
             }
-            notes.extend(name_quota_holders(editor, document, self.cluster.as_ref())?);
             notes.extend(bound_change(editor, document, &self.highest_change_indices)?);
             notes.extend(choose_acknowledgements(editor, document, self.acknowledgements)?);
             Ok(())
@@ -107,13 +108,9 @@ impl Upgrade {
 
 /// Lists the nodes of the cluster file as the quota holders, which they already are, unless the policy
 /// names others.
-fn name_quota_holders(
-    editor: &mut Editor<'_>,
-    document: &Document,
-    cluster: Option<&ClusterFile>,
-) -> Result<Option<String>, EditError> {
-    if document.quota_holders().is_some() {
-        return Ok(None);
+fn name_quota_holders(draft: &Draft, cluster: Option<&ClusterFile>) -> Result<Draft, EditError> {
+    if draft.document.quota_holders().is_some() {
+        return Ok(draft.clone());
     }
     let Some(cluster) = cluster else {
         let message = format!(
@@ -123,9 +120,10 @@ fn name_quota_holders(
             .hint("pass it with --cluster, or list the cluster's nodes in `[ledger] nodes`"));
     };
 
-    let holders = array(quota_holders(document, cluster));
-    editor.set_in("ledger", "nodes", &holders)?;
-    Ok(Some(format!("[ledger] nodes now names the quota holders, {holders}")))
+    let holders = array(quota_holders(&draft.document, cluster));
+    let mut named = draft.edit(|editor| editor.set_in("ledger", "nodes", &holders))?;
+    named.notes.push(format!("[ledger] nodes now names the quota holders, {holders}"));
+    Ok(named)
 }
 
 /// Removes the rules' `acknowledgements`, which one choice for all transfers replaces.

@@ -8,7 +8,7 @@ policy_id = "main"
 version = 1
 cluster_id = "c-01"
 not_before = "2026-01-01T00:00:00Z"
-ledger.nodes = [1, 2, 3]
+ledger = { nodes = [1, 2, 3] }
 governance.tighten = { quorum = [{ group = "treasury", min = 1 }] }
 governance.loosen.quorum = [{ group = "treasury", min = 2 }]
 governance.freeze = { any_of = ["treasury"] }

@@ -46,8 +46,8 @@ fn every_older_schema_is_upgraded_once_and_keeps_its_text() {
 
 #[test]
 fn an_upgrade_from_schema_4_changes_nothing_else() {
-    let majority = "ledger.acknowledgements = 'majority'\nledger.nodes";
-    let text = policy(SECTIONS).edit("ledger.nodes", majority) + "expires = '70m'";
+    let majority = "{ acknowledgements = 'majority', nodes";
+    let text = policy(SECTIONS).edit("{ nodes", majority) + "expires = '70m'";
     let draft = DraftFile::new(&with_schema(4, &text));
     let reply = draft.change(UPGRADE);
     assert_eq!(draft.text(), text);
@@ -55,7 +55,7 @@ fn an_upgrade_from_schema_4_changes_nothing_else() {
     assert!(reply["notes"].to_string().contains("only the quota holders"), "{reply}");
     assert!(reply["notes"].to_string().contains("policy acknowledgements strict"), "{reply}");
 
-    let unnamed = with_schema(4, &text).edit("ledger.nodes = [1, 2, 3]\n", "");
+    let unnamed = with_schema(4, &policy(SECTIONS)).edit("ledger = { nodes = [1, 2, 3] }\n", "");
     DraftFile::new(&unnamed).refuses(UPGRADE, 2, "cluster file is not available");
 }
 
