@@ -24,7 +24,7 @@ use crate::simulator::state_node::{StateNode, identities};
 use crate::simulator::treasury::{cluster_file, first_decision};
 
 /// The largest number of nodes.
-const MAX_NODES: u16 = 5;
+const MAX_NODES: u16 = 6;
 
 /// Returns the identities of a cluster. A node has the same key in every cluster.
 fn cluster_identities(nodes: usize, threshold: u16) -> Vec<Arc<NodeIdentity>> {

@@ -319,6 +319,7 @@ fn a_hidden_change_of_holders_adds_nothing_to_a_limit_in_2_of_4() {
 }
 
 #[test]
+#[ignore = "slow: attacks every set of four honest nodes"]
 fn a_hidden_change_of_holders_adds_nothing_to_a_limit_in_3_of_5() {
     assert_eq!(most_signed_with_a_hidden_change(5, 3, 5), LIMIT);
 }

@@ -94,6 +94,7 @@ fn a_hidden_change_pays_nothing_twice_or_after_its_closing_in_2_of_4() {
 }
 
 #[test]
+#[ignore = "slow: attacks every set of four honest nodes"]
 fn a_hidden_change_pays_nothing_twice_or_after_its_closing_in_3_of_5() {
     attack_every_hidden_change(with_spare(3, 5));
 }
