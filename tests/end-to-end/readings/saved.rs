@@ -6,6 +6,7 @@ use prost::Message as _;
 use quorate_client::{Client, Error, Fix, Stop};
 use quorate_policy::document::PolicyHash;
 use quorate_proto::v1::{self, readings_client::ReadingsClient};
+use quorate_testkit::edit::EditText as _;
 
 use super::{faulty, waiting};
 use crate::world::TestCluster;
@@ -52,8 +53,9 @@ pub(super) async fn a_lone_dissent_is_weighed(world: &mut TestCluster) {
     policy.document = [b"from_a_later_release = true\n", &policy.document[..]].concat().into();
     let later = PolicyHash::of(&policy.document);
     policy.hash = later.as_bytes().to_vec().into();
-    let unsure =
-        agreement(state.encode_to_vec(), dissent.replace(&known, &later.to_string())).await;
+    // Without the policy it has no headlines, so only a detail can differ.
+    let dissent = dissent.edit(&known, &later.to_string()).edit("transfer 7100 ", "transfer 7101 ");
+    let unsure = agreement(state.encode_to_vec(), dissent).await;
 
     assert_matches!(
         (&blamed, &unsure),
