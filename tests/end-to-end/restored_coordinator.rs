@@ -58,9 +58,15 @@ fn lose_journal(backend: &mut Backend) {
     }
 }
 
+/// Starts a cluster that pays while one of its three nodes is down.
+async fn start_with(edit: impl FnOnce(String) -> String) -> Option<Backend> {
+    let majority = "[ledger]\nacknowledgements = \"majority\"\n";
+    Backend::start_with(|policy| edit(policy.edit("[ledger]\n", majority))).await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn forgotten_transfers_continue_to_their_true_end() {
-    let Some(mut backend) = Backend::start().await else { return };
+    let Some(mut backend) = start_with(|policy| policy).await else { return };
     let (copied, later, large, cancelled) =
         (("1_USDC", 1), ("2_USDC", 2), ("15000_USDC", 3), ("16000_USDC", 4));
     backend.chain.relayer.crash().expect("the process was running");
@@ -98,7 +104,7 @@ async fn forgotten_transfers_continue_to_their_true_end() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repetition_that_was_stored_while_the_nodes_were_down_leads_to_the_original() {
-    let Some(mut backend) = Backend::start().await else { return };
+    let Some(mut backend) = start_with(|policy| policy).await else { return };
     let transfer = ("3_USDC", 1);
     backend.copy_coordinator();
     let paid = pay(&backend, transfer, 120, 0);
@@ -122,7 +128,7 @@ async fn a_repetition_that_was_stored_while_the_nodes_were_down_leads_to_the_ori
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_transfer_waits_behind_a_forgotten_one_until_its_payout_file_is_imported_again() {
-    let Some(mut backend) = Backend::start().await else { return };
+    let Some(mut backend) = start_with(|policy| policy).await else { return };
     let row = format!("wd-1,{},1 USDC", ChainCluster::customer(1));
     let file = backend.chain.cluster.layout().root().join("pay.csv");
     fs::write(file, format!("reference,address,amount\n{row}\n")).expect("written");
@@ -149,7 +155,7 @@ async fn a_new_transfer_waits_behind_a_forgotten_one_until_its_payout_file_is_im
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_round_whose_waiver_was_forgotten_is_waived_again() {
-    let Some(mut backend) = Backend::start().await else { return };
+    let Some(mut backend) = start_with(|policy| policy).await else { return };
     let transfer = ("1_USDC", 1);
     backend.chain.relayer.crash().expect("the process was running");
 
@@ -194,7 +200,7 @@ fn add_payee(backend: &Backend) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_relearnt_transfer_waits_for_the_address_book() {
-    let Some(mut backend) = Backend::start_with(|policy| policy + ADDRESS_LIST).await else {
+    let Some(mut backend) = start_with(|policy| policy + ADDRESS_LIST).await else {
         return;
     };
     backend.chain.relayer.crash().expect("the process was running");
@@ -221,7 +227,7 @@ async fn a_stored_transfer_survives_the_move_of_its_recipient_to_the_address_boo
     let with_entry = |policy: String| {
         policy.edit_first("delay = \"24h\"", "delay = \"0s\"") + &entry + ADDRESS_LIST
     };
-    let Some(mut backend) = Backend::start_with(with_entry).await else { return };
+    let Some(mut backend) = start_with(with_entry).await else { return };
     backend.chain.relayer.crash().expect("the process was running");
     let sent = pay(&backend, TO_PAYEE, 0, 5);
     backend.copy_coordinator();
@@ -253,7 +259,7 @@ async fn a_stored_transfer_survives_the_move_of_its_recipient_to_the_address_boo
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_intent_that_is_resent_before_the_nodes_connect_waits_for_the_address_book() {
-    let Some(mut backend) = Backend::start_with(|policy| policy + ADDRESS_LIST).await else {
+    let Some(mut backend) = start_with(|policy| policy + ADDRESS_LIST).await else {
         return;
     };
     backend.chain.relayer.crash().expect("the process was running");

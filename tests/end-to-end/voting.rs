@@ -79,7 +79,8 @@ async fn nodes_that_are_down_across_a_delay_do_not_undo_its_veto() {
     tokio::time::sleep(DELAY.saturating_sub(accepted.elapsed())).await;
     world.cluster.start_node(2).expect("it starts");
     followed_by(&world, 2, tightening).await;
-    run_ok(root, &veto);
+    // Node 3 is still down, so it does not confirm the veto.
+    assert_eq!(json_of(root, &veto, 11)["active"], true);
     assert!(json_of(root, &loosen, 8).to_string().contains("has taken effect"));
 
     // The coordinator plays no part in keeping it.
