@@ -109,7 +109,7 @@ impl Outcomes {
             } else {
                 confirm_tightening(client, id, consent.version, &mut nodes).await
             };
-            self.unconfirmed = self.unconfirmed.take().or(confirmed.err());
+            self.unconfirmed = self.unconfirmed.take().or_else(|| confirmed.err());
         }
 
         self.sent.retain(|earlier| earlier.change.id != change.id);
