@@ -53,7 +53,7 @@ pub(super) fn read_webhook(tables: &mut Tables<'_>, table: &str) -> Option<Webho
     Some(WebhookSettings { target: target?, endpoint_id, timeout })
 }
 
-/// What happens to a kind of request that the review cannot judge.
+/// The setting for a kind of request that the review cannot judge.
 #[derive(Default, Deserialize, PartialEq)]
 #[serde(rename_all = "lowercase")]
 enum Judge {
